@@ -17,13 +17,13 @@ using runtime::Status;
 using Attempt = runtime::Result<ElectionPlan>;
 
 constexpr uint64_t kVoteTimeoutUs = 5'000'000;
-// A replica that has refused may agree by now, so a silent one is not awaited for long.
+// The timeout of a pre-vote. It is short, because a retry may win a voter that has just refused.
 constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
 
-// Whether the candidate has missed a term whose winner has not voted. A candidate that was cut off
-// may suspect that node wrongly, and only that node has the receipts of the term before.
+// Whether the candidate has missed a term whose leader has not voted yet. That vote is worth
+// waiting for, because only that leader has the receipts of the term before its own.
 bool lacks_later_winner(const std::vector<Vote>& votes) {
   return std::ranges::any_of(votes, [&votes](const Vote& vote) {
     const Ballot& term = vote.standing.installed;
@@ -32,8 +32,8 @@ bool lacks_later_winner(const std::vector<Vote>& votes) {
   });
 }
 
-// Returns the replicas of the group's slots in ascending order. They include the learners of a
-// move, which may have pulled any committed turn.
+// Returns the replicas of the group's slots in ascending order. They include learners, because
+// those may have copied changes that a rollback undoes.
 std::vector<NodeId> holders_of(const ElectionParts& parts) {
   std::set<NodeId> holders;
   parts.slots().for_each([&](uint16_t slot) {
@@ -46,7 +46,7 @@ std::vector<NodeId> holders_of(const ElectionParts& parts) {
 }  // namespace
 
 Async<Attempt> Candidate::stand(uint64_t since_us) {
-  // A ballot deposes the coordinator, so none is taken before the election is likely to succeed.
+  // Hold a pre-vote first, as in Raft, because a higher ballot would depose a working leader.
   const uint64_t waited_us = parts_.shard.now_us() - since_us;
   const uint64_t timeout_us = kAllVotesTimeoutUs - std::min(waited_us, kAllVotesTimeoutUs);
   const Ballot no_ballot;
@@ -68,7 +68,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
     if (!found) co_return std::unexpected(found.error());
     predecessors = *std::move(found);
     inheritance_.amend(probe.granted, *predecessors);
-    // A group continues the ballots of its predecessors, by which rollbacks are ordered.
+    // Exceed the ballots of the groups that this one replaces, because ballots order rollbacks.
     for (const Inheritance::Predecessor& of : *predecessors) {
       if (of.source)
         probe.highest_round = std::max(probe.highest_round, of.source->standing.promised.round);
@@ -163,7 +163,7 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
 
 Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   TailRepair::Task task{ballot, plan.adopted, plan.sources, plan.discards_from};
-  // A damaged source shares nothing before it is asked for its tail.
+  // A damaged voter refuses pulls until it is asked for its tail, so ask each for an empty one.
   if (plan.is_unverified) {
     for (const NodeId& source : plan.sources) task.adopted.push_back({source, {}, {}});
   }
@@ -178,12 +178,12 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   co_return plan;
 }
 
-// Makes this replica's state the one that the term begins with.
+// Fetches and discards what the plan says, so that this replica has the new term's initial state.
 Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task task) {
   QUORATE_ASSERT(parts_.standing().promised == task.ballot && parts_.tail.is_frozen());
   if (!plan.adopted.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
-  // Its vote may show that a source has left a quarantine which this replica still keeps.
+  // This replica may still have a source in quarantine. A Transfer admits its changes anyway.
   const bool has_quarantine = !parts_.history().rollback.quarantined.empty();
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     exclusive.emplace(recovery_, task.sources);
@@ -202,7 +202,7 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   status = co_await repair_.pull(parts_.slots(), task.sources);
   if (!status || !plan.rolls_back_to) co_return status;
 
-  // The source may have merged a repair or an old turn since its vote, and sent a part of it.
+  // A rollback needs exactly the state that the source voted with, so check that it is unchanged.
   storage::Position position{parts_.standing().installed, parts_.history().turn};
   bool is_whole = parts_.history().is_whole;
   if (!plan.sources.empty()) {
@@ -217,7 +217,7 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
 
 void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
   QUORATE_ASSERT(parts_.standing().promised == ballot && parts_.standing().installed < ballot);
-  // Another election may still adopt what this one has discarded, so those keys stay in the tail.
+  // Discarded keys stay in the tail, because a rival election may still adopt their changes.
   parts_.tail.resolve(ballot, plan.is_discard_final ? std::string() : parts_.tail.encoded());
   parts_.shard.store().update_intents(plan.records);
   storage::Standing standing = parts_.standing();

@@ -1,5 +1,5 @@
-// Candidate wins an election for this node, up to the point at which it has installed the new term
-// itself (docs/internals/elections.md, "An election"). Thread: the shard's.
+// Candidate runs this node's side of an election: it holds a pre-vote, collects promises, fetches
+// what it lacks, and installs the new term (docs/internals/elections.md). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -20,11 +20,11 @@ namespace quorate::coordinator {
 
 class Candidate {
  public:
-  // For this long a candidate waits for all healthy replicas, so that a coordinator which hands
-  // over can finish its writes. After that a majority is enough.
+  // For this long a candidate waits for all healthy replicas, so that a leader which hands over can
+  // finish its writes. After that a majority is enough.
   static constexpr uint64_t kAllVotesTimeoutUs = 1'000'000;
 
-  // For this long after a majority has become ready to vote, a rollback waits for the other voters.
+  // An election that would drop writes after a power loss first waits this long for absent voters.
   static constexpr uint64_t kRollbackDelayUs = 10'000'000;
 
   // REQUIRES: all arguments outlive it.
@@ -37,7 +37,8 @@ class Candidate {
         divergence_(divergence),
         inheritance_(parts, repair, recovery, divergence) {}
 
-  // Makes one attempt, and returns the plan that it has carried out. The first began at `since_us`.
+  // Makes one attempt to win, and returns the plan that it has carried out. `since_us` is when the
+  // first attempt began.
   runtime::Async<runtime::Result<ElectionPlan>> stand(uint64_t since_us);
   // Whether the last attempt has failed because only an absent voter may have some changes.
   bool awaits_absent_voter() const { return awaits_absent_voter_; }
@@ -61,7 +62,7 @@ class Candidate {
   runtime::Async<runtime::Status> transfer(const ElectionPlan& plan, TailRepair::Task task);
   void install(const Ballot& ballot, ElectionPlan& plan);
 
-  std::optional<uint64_t> majority_since_us_;  // Each poll since then has had a majority.
+  std::optional<uint64_t> majority_since_us_;  // since when every pre-vote has had a majority
   bool awaits_absent_voter_ = false;
   uint64_t rollbacks_ = 0;
   const ElectionParts& parts_;

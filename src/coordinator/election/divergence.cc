@@ -20,8 +20,8 @@ using object::SlotSet;
 using runtime::Async;
 using runtime::Status;
 
-// Marks are turns of the installed term. A later term than that of `end` may have begun with any
-// turns, and so may a group that has installed none.
+// Returns the slots that may have changed after `end`. The last turn of each slot is known only
+// within the installed term, so all slots are suspect if that term is later than `end`, or missing.
 SlotSet Divergence::suspects(const storage::Position& end) const {
   const Ballot& term = parts_.standing().installed;
   if (term == Ballot() || term > end.term) return parts_.slots();
@@ -74,7 +74,8 @@ Async<Status> Divergence::drop(SlotSet slots, object::NodeId source, storage::Po
   co_return status;
 }
 
-// A key can have changes that its slot's clock does not show, as after a part of its ranges.
+// Adds the slots with a change that the source lacks to `diverged`, by comparing version vectors. A
+// slot whose vector may not show all its changes, as after a partial transfer, is always added.
 Async<Status> Divergence::compare(object::NodeId source, std::vector<uint16_t> slots,
                                   SlotSet& diverged) {
   storage::ShardStore& store = parts_.shard.repair.store;

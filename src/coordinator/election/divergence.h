@@ -1,7 +1,6 @@
-// Divergence finds and drops the slots in which this replica has changes that its group no longer
-// has (docs/internals/consensus.md, "Rollbacks"). A later pull fetches them again.
-//
-// Thread: the shard's.
+// Divergence does the job of Raft's log truncation after a rollback. It drops the slots in which
+// this replica has changes that the group has undone, so that a later pull fetches them afresh
+// (docs/internals/consensus.md, "Rollbacks"). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -19,10 +18,10 @@ class Divergence {
   Divergence(const ElectionParts& parts, ReplicaRecovery& recovery)
       : parts_(parts), recovery_(recovery) {}
 
-  // Drops each of the slots that may have a turn after `end`, and has a change that the source
-  // lacks. It also drops the damaged slots and their part of the tail. It always erases their
-  // intents and outcomes, which the new term brings again. REQUIRES: the source has every change
-  // that is kept, and a ReplicaRecovery::Transfer keeps other changes away.
+  // Drops those of `slots` that are damaged, or that may have changed after `end` and have a change
+  // that `source` lacks. It erases the transaction records of all `slots`, which the new leader
+  // sends again. REQUIRES: the source has every change that is kept, and a
+  // ReplicaRecovery::Transfer keeps other changes away.
   runtime::Async<runtime::Status> drop(object::SlotSet slots, object::NodeId source,
                                        storage::Position end);
   // The number of slots that were dropped since the process started.

@@ -9,7 +9,7 @@
 namespace quorate::coordinator {
 namespace {
 
-// A failure is detected within this time. After a longer one without a turn, the group was idle.
+// A failure is detected within this time, so a longer silence means that the group was idle.
 constexpr uint64_t kFailureDetectionUsMax = 3'000'000;
 
 std::string reason_for(const cluster::ClusterView& view, const Candidature& candidature) {
@@ -49,7 +49,7 @@ Candidature candidature_of(const cluster::ClusterView& view, const object::NodeI
 
 void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
                          const object::NodeId& last_winner) {
-  // The last term may be one that this candidate has proposed in vain.
+  // This node's own earlier attempt does not count as the previous leader.
   if (last_winner == object::NodeId{} || last_winner == view.self_id()) return;
   if (last_winner != candidature.predecessor)
     candidature = candidature_of(view, last_winner, 0, candidature.unserved_since_us);

@@ -9,7 +9,7 @@
 
 namespace quorate::coordinator {
 
-// What a candidate knows when it first stands.
+// What a candidate knows about the previous leader when its campaign begins.
 struct Candidature {
   object::NodeId predecessor{};  // all zeros if the group has had no term
   cluster::Liveness its_liveness = cluster::Liveness::alive;
@@ -19,7 +19,7 @@ struct Candidature {
 // `last_turn_us` is when this replica has last accepted a turn of the predecessor.
 Candidature candidature_of(const cluster::ClusterView& view, const object::NodeId& predecessor,
                            uint64_t last_turn_us, uint64_t now_us);
-// A candidate that has missed a term learns of its winner from the votes.
+// Corrects the previous leader from the votes, in case the candidate has missed a term.
 void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
                          const object::NodeId& last_winner);
 void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,

@@ -1,6 +1,5 @@
-// These are the messages of elections (docs/internals/elections.md). The fields of data format 12
-// end their messages, and are sent only if all members can read them. Thread: any; these are plain
-// values.
+// The messages of the consensus protocol (docs/internals/consensus.md). Fields of data format 12 or
+// later come last, and are sent only if all members can read them. Thread: any; plain values.
 #pragma once
 
 #include <cstdint>
@@ -41,15 +40,15 @@ struct Vote {
   bool is_granted = false;
   storage::Standing standing;
   bool has_tail = false;
-  std::string tail;          // only with a promise
-  ReceiptLog receipts = {};  // likewise
-  // These come only with a promise. They are the updates of IntentTable for the group's slots: the
-  // outcomes that the tail names, and all other records.
+  std::string tail;          // the uncommitted keys; not in a pre-vote
+  ReceiptLog receipts = {};  // not in a pre-vote
+  // The records of two-phase commit in the group's slots, as updates of IntentTable: the
+  // uncommitted outcomes, and all others. A pre-vote has neither.
   std::string tail_records = {}, records = {};
-  // These are of format 12.
+  // The next two fields were added in data format 12.
   storage::Memory memory = storage::Memory::intact;
   storage::GroupHistory history = {};
-  // The voters that are off this one's in-sync list. There are none before format 13.
+  // The voters that this one has removed from its InSyncList; empty before data format 13.
   std::vector<object::NodeId> unlisted = {};
 
   storage::Position position() const { return {standing.installed, history.turn}; }
@@ -64,20 +63,20 @@ struct Vote {
   }
 };
 
-// A candidate requests a promise. Without a ballot it only checks whether it would get one.
+// Raft's RequestVote: a candidate asks for a promise. Without a ballot it is a pre-vote.
 struct VoteRequest {
   static constexpr auto kKind = ElectionKind::vote;
   using Response = Vote;
 
   Ballot ballot;
-  // A move replaces the group, so the term will accept no turns.
+  // The group is being replaced, so this election only decides its final state.
   bool is_closing = false;
 
   void fields(this auto& self, auto& io) { io(self.ballot, self.is_closing); }
 };
 
-// A node that has recorded the receiver's tail requests access to those keys. The response is
-// true if access is granted and the receiver has every committed change of `slots`.
+// Asks for permission to fetch the receiver's uncommitted keys, which the sender has added to its
+// own tail. The response is true if it may, and the receiver has every committed change of `slots`.
 struct ShareRequest {
   static constexpr auto kKind = ElectionKind::share;
   using Response = bool;
@@ -93,14 +92,14 @@ struct ShareRequest {
 
 enum class Installation : uint8_t { failed, installed, complete, superseded };
 
-// The winner of an election tells a voter to install its term. It repeats that as the term
-// advances.
+// A new leader tells a voter to install its term, which means to take over the term's initial
+// state. The leader repeats the request to poll the voter's progress and to announce commits.
 struct InstallRequest {
   static constexpr auto kKind = ElectionKind::install;
   using Response = Installation;
   enum class Stage : uint8_t {
     proposed,     // No majority is known to have installed it yet.
-    established,  // The coordinator serves.
+    established,  // A majority has installed it, and the leader serves clients.
   };
   Ballot term;
   Stage stage = Stage::proposed;
@@ -108,11 +107,11 @@ struct InstallRequest {
   std::string tail;          // the adopted tail, while the term is only proposed
   uint64_t last_turn = 0;    // the last turn of the term so far, or 0
   std::string records = {};  // the updates of IntentTable, until the voter has installed the term
-  storage::Rollback rollback = {};  // of format 12
+  storage::Rollback rollback = {};  // since data format 12
 
   void fields(this auto& self, auto& io) {
     Ballot unused;
-    // The constant tells 0.14.0 that the winner has every committed change.
+    // The constant tells release 0.14.0 that the leader has every committed change.
     io(self.term, unused, wire::up_to(self.stage, Stage::established), self.committed, self.tail,
        self.last_turn, self.records, wire::unused("\1"));
     if (io.has_more(self.rollback != storage::Rollback())) io(self.rollback);
@@ -147,7 +146,7 @@ struct ReceiptRequest {
   }
 };
 
-// A node that is no voter asks the coordinator for its term, which its batches have to name.
+// A node that is no voter asks the leader for its term, which forwarded batches have to name.
 struct TermRequest : wire::Nothing {
   static constexpr auto kKind = ElectionKind::term;
   struct Response {
@@ -157,8 +156,8 @@ struct TermRequest : wire::Nothing {
   };
 };
 
-// A follower has the coordinator commit an empty turn. The response is the number of that turn, and
-// is refused if it has not committed. Whatever the follower had at its request is of earlier turns.
+// Like Raft's ReadIndex: a follower asks the leader to commit an empty turn, and gets that turn's
+// number. The request is refused if the turn does not commit.
 struct BarrierRequest {
   static constexpr auto kKind = ElectionKind::barrier;
   using Response = uint64_t;
@@ -168,27 +167,27 @@ struct BarrierRequest {
   void fields(this auto& self, auto& io) { io(self.term); }
 };
 
-// A node exchanges what it knows about the end of a group with one of its voters, from format 13
-// on. The Vote is granted if that replica is final, and then has the records of `slots`.
+// Tells or asks a voter whether its group is closed (since data format 13). The Vote is granted if
+// the voter has the group's final state, and then has the transaction records of `slots`.
 struct ClosureRequest {
   static constexpr auto kKind = ElectionKind::closure;
   using Response = Vote;
 
-  Ballot closed;  // as in Standing
+  Ballot closed;  // the term that has closed the group, if the sender knows it
   object::SlotSet slots = {};
 
   void fields(this auto& self, auto& io) { io(self.closed, self.slots); }
 };
 
-// A request of PeerService::replicate_turn has one of these headers for each group that the turn
-// has changed, and then a ChangeMessage. A byte before each of them says which follows.
+// The header of Raft's AppendEntries. A request of PeerService::replicate_turn has one for each
+// group that the turn has changed, and then a ChangeMessage. A byte before each says which follows.
 inline constexpr char kTurnHeaderFollows = 1, kTurnHeadersEnd = 0;
 struct TurnHeader {
   // The term's last committed turn. It comes first, so that it can be updated for a retry.
   uint64_t committed = 0;
   Ballot ballot;
   uint64_t turn = 0, previous = 0;  // this turn, and the term's turn before it or 0
-  // The turn's keys, if the receiver's copy does not make a majority yet.
+  // The turn's keys for the receiver's tail, unless leader and receiver are already a majority.
   std::optional<std::string_view> keys;
   std::string_view receipts = {};  // the sections of receipt_log.h
   std::string_view records = {};   // the updates of IntentTable
@@ -198,7 +197,6 @@ struct TurnHeader {
     io(wire::fixed(self.committed), self.ballot, self.turn, self.previous, self.keys, self.receipts,
        self.records, wire::fixed(self.group));
   }
-  // Updates the header that begins at this offset of the message.
   static void set_committed(std::string& message, size_t offset, uint64_t committed) {
     object::PlaceWriter(message.data() + offset).fixed64(committed);
   }

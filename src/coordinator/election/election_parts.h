@@ -24,18 +24,17 @@ namespace quorate::coordinator {
 class ElectionHost {
  public:
   virtual ~ElectionHost() = default;
-  // Whether this node's own work as the coordinator of the slots has ended.
+  // Whether this node has finished its work as the slots' leader, and may vote for another.
   virtual bool may_hand_over(const object::SlotSet& slots) = 0;
-  // This node has begun or ceased to serve as the coordinator of the slots, or elections were
-  // switched on or off.
+  // This node has begun or ceased to lead the slots, or elections were switched on or off.
   virtual void on_role_changed(const object::SlotSet& slots) = 0;
-  // The turn that Group::doubt_term() has sent has committed or failed.
+  // The empty turn by which Group::doubt_term() confirms the term has committed or failed.
   virtual void on_doubt_resolved() = 0;
   // A majority has promised this node's ballot of that round.
   virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
   virtual void on_installed(const object::NodeId& voter) = 0;
-  // Keys of the slot were replaced.
+  // Keys of the slot were replaced by another replica's, to discard uncommitted changes.
   virtual void on_replaced(uint16_t slot) = 0;
   // Merges a repair in one turn, as ChangeIntake::apply_whole() does.
   virtual void apply_whole(const object::NodeId& from, std::string_view batch,
@@ -44,7 +43,7 @@ class ElectionHost {
                            std::move_only_function<runtime::Status()> finish) = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.
   virtual uint64_t last_turn() const = 0;
-  // Replies about the slot wait for the turns from this one on.
+  // The first turn whose replies about the slot still wait for their write quorum.
   virtual uint64_t first_pending_turn(uint16_t slot) const = 0;
   // Sends the present turn to the slot's replicas, even if it has no changes.
   virtual void send_turn(uint16_t slot, size_t header_bytes) = 0;
@@ -54,7 +53,6 @@ class ElectionHost {
 
 class GroupTable;
 
-// What all groups of a shard share.
 struct ShardElectionParts {
   ElectionHost& host;
   const repair::RepairParts& repair;
@@ -63,7 +61,7 @@ struct ShardElectionParts {
   GroupTable& groups;
   std::shared_ptr<const cluster::ClusterView> view = nullptr;
   TermObserver* observer = nullptr;
-  // No promise is given before this, because the previous incarnation may have granted a lease.
+  // No vote is granted until then, because a lease from before the restart may still be valid.
   uint64_t leases_end_us = 0;
   uint64_t promises = 0;  // how many this process has given
 
@@ -71,7 +69,7 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  // As in ClusterView, but also if that holds only for the groups that are closing.
+  // Whether an election may discard uncommitted writes, in the current groups or in closing ones.
   bool may_discard_writes() const {
     if (view == nullptr) return false;
     const cluster::Quorum& before = view->source_quorum();
@@ -92,8 +90,8 @@ struct ShardElectionParts {
 };
 
 enum class Phase : uint8_t {
-  current,  // The view has the group, and elections. Only such a group serves commands.
-  closing,  // It is of the previous ring of a handover, and its elections establish its last term.
+  current,  // The group is part of the active ring. Only such a group serves commands.
+  closing,  // A move replaces the group, and a last election decides its final state.
   closed,
 };
 
@@ -118,7 +116,7 @@ struct ElectionParts {
   storage::Memory memory() const { return shard.history().memory_of(slots()); }
 
   bool is_healthy(const object::NodeId& node) const { return view().is_healthy(node); }
-  // Whether the node may still respond, because it is not given up.
+  // Whether the node is still a member whose data does not count as lost.
   bool remains(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view().find(node);
     return place != cluster::ClusterView::kNobody && !view().member(place).is_given_up;
@@ -130,22 +128,20 @@ struct ElectionParts {
     return static_cast<size_t>(
         std::ranges::count_if(nodes, [this](const object::NodeId& node) { return remains(node); }));
   }
-  // The level at which a group's changes are logged. A node has dozens of groups in a larger
-  // cluster.
+  // A node of a cluster with several leaders has dozens of groups, so it logs them at debug level.
   spdlog::level::level_enum log_level() const {
     return view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
   }
-  // Sends a request of this group.
   void call(const object::NodeId& node, auto request, uint64_t timeout_us, auto done) const {
     shard.call(node, id(), std::move(request), timeout_us, std::move(done));
   }
-  // A group does not wait for voters that are given up. If they are most of its voters, the
-  // others decide with what they have, so that their slots can move to new replicas.
+  // The quorum size. If the data of most voters counts as lost, all remaining voters are a quorum,
+  // so that the slots can still move to new replicas.
   size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
-  // Whether this replica may promise ballots, install terms and accept turns. In a current group it
-  // first waits until it knows that its groups before that one are closed.
+  // Whether this replica may promise ballots, install terms and accept turns. In a new group it may
+  // do so only once its old groups with the same slots are closed.
   bool takes_part() const;
-  // The node that the view names as the candidate, or null.
+  // The node that the view names as the group's leader, or null.
   const object::NodeId* chosen_node() const;
   bool is_chosen(const object::NodeId& node) const {
     const object::NodeId* const chosen = chosen_node();
@@ -153,8 +149,7 @@ struct ElectionParts {
   }
 };
 
-// Reports that the slots go on without some replicas that may have had their last writes. Only the
-// loss of a majority causes that.
+// Warns that acknowledged writes may be lost, because a majority of the replicas has lost its data.
 void report_possible_loss(uint16_t first_slot);
 
 }  // namespace quorate::coordinator

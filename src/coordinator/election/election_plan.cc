@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
@@ -41,15 +42,16 @@ class Planner {
     latest_ = std::max(latest_, last_);
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
-    // The candidate keeps its tail while others may have one, because only it may be able to
-    // replace theirs.
+    // A tail whose receipts a restart has lost is discarded if the other voters suffice. But the
+    // candidate keeps its own while others may have a tail, because it may have to replace theirs.
     const bool has_source = !has_forgotten_tail(own_) || has_only_tail();
     discards_forgotten_tails_ =
         has_source && others.size() >= majority() && check(others).has_value();
   }
 
   runtime::Result<ElectionPlan> plan() {
-    // A tail that is not needed for the majority cannot have been committed without the others.
+    // Prefer a majority without other voters' tails. It has every committed change, so those tails
+    // can be discarded.
     Votes without_tails{&own_};
     std::ranges::copy_if(all_, std::back_inserter(without_tails),
                          [this](const Vote* vote) { return vote != &own_ && !vote->has_tail; });
@@ -57,7 +59,8 @@ class Planner {
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
     if (all_.size() < electorate_.voters) return std::unexpected(enough.error());
-    // No voter is left to wait for. If all have something to discard, the latest state stands.
+    // All voters have responded, so go on even though committed changes may be missing. If each has
+    // changes to discard, trust the one with the latest tail.
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
       trusted_ = std::ranges::max(all_, {}, [this](const Vote* vote) {
@@ -69,7 +72,7 @@ class Planner {
 
   bool has_witness() const { return has_witness(all_); }
 
-  // Whether the last winner votes, and so does everyone whose acknowledgements it has counted.
+  // Whether the previous leader has voted, and so has every voter on its InSyncList.
   bool has_all_in_sync() const {
     const auto winner = std::ranges::find(all_, last_.node, &Vote::voter);
     if (is_first() || winner == all_.end() || !is_of_last_term(**winner)) return false;
@@ -81,9 +84,9 @@ class Planner {
            runtime::mutant(Mutant::listed_voter_ignored);
   }
 
-  // Adopts the longest whole state of the last term. That has every committed turn that the winner
-  // and its acknowledging followers had synced, if the winner is among the whole ones or a majority
-  // has no later turn.
+  // Plans a rollback after a majority has lost power: the group returns to the longest gapless
+  // state that a voter has of the last term. That state has every synced commit if the previous
+  // leader's state is gapless too, or if a majority has no later turn. Otherwise there is no plan.
   std::optional<ElectionPlan> roll_back() const {
     const Vote* best = nullptr;
     bool has_winner = false;
@@ -123,14 +126,15 @@ class Planner {
 
   bool is_first() const { return last_ == Ballot(); }
 
-  // So many voters overlap with every majority.
+  // The smallest number of voters that overlaps with every majority.
   size_t half() const {
     return std::min((electorate_.voters + electorate_.removed + 1) / 2, majority());
   }
 
   bool is_of_last_term(const Vote& vote) const { return vote.standing.installed == last_; }
 
-  // Whether these voters have forgotten no committed change.
+  // Whether these voters are sure to remember every committed change despite power losses. That
+  // needs an intact previous leader, or an intact voter in every possible majority.
   bool has_witness(const Votes& votes) const {
     const auto is_intact_winner = [this](const Vote* vote) {
       return vote->memory == Memory::intact && vote->voter == last_.node &&
@@ -152,13 +156,12 @@ class Planner {
            vote.receipts.forgotten_until() == UINT64_MAX;
   }
 
-  // Whether the voter has changes that must be discarded.
   bool is_polluted(const Vote& vote) const {
     if (&vote == trusted_) return false;
     if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
-    // These are the tails of closed groups whose final replicas are lost, so nothing replaces them.
+    // Keep a tail from a closed group if that group's final state is lost: nothing can replace it.
     if (is_unverified_ && is_first()) return false;
     const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
     return vote.standing.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
@@ -169,7 +172,7 @@ class Planner {
     return all_.size() >= electorate_.voters && std::ranges::count_if(all_, &Vote::has_tail) == 1;
   }
 
-  // The last winner never changes its tail for another one, so it can always replace the others.
+  // Whether the candidate is the intact previous leader, which has every change already.
   bool has_everything() const {
     return latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_) &&
            own_.memory == Memory::intact && !is_unverified_;
@@ -187,7 +190,8 @@ class Planner {
     });
   }
 
-  // Whether the complete voter has every committed change that the other one's tail hides.
+  // Whether the first voter can replace the keys of the second one's tail. It must have every
+  // committed change of those keys, because the replacement overwrites those too.
   bool can_replace(const Vote& complete, const Vote& polluted) const {
     const Ballot& term = polluted.standing.tail_term;
     return complete.standing.complete > term ||
@@ -209,7 +213,7 @@ class Planner {
     }
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
-    // Until a group has established a term, only those who have installed one have its inheritance.
+    // In a new group, only a voter that has installed a term has the old groups' data.
     const auto has_term = [](const Vote* vote) { return vote->standing.installed != Ballot(); };
     if (usable.empty() || (!is_first() && std::ranges::none_of(usable, has_term))) {
       return await_absent_voter("no replica that has all keys can be reached");
@@ -222,8 +226,8 @@ class Planner {
     return await_absent_voter("an absent replica may have the last committed changes");
   }
 
-  // A turn is kept if one of these voters has it. Each log ends with the voter's last turn, unless
-  // the voter has restarted since then.
+  // Returns the receipts of the previous term's turns that this election keeps: the voters' latest
+  // log, extended backwards from the others. Returns nothing if some may be lost.
   std::optional<ReceiptLog> receipts_among(Votes votes) const {
     std::erase_if(votes, [this](const Vote* vote) {
       return is_polluted(*vote) && (vote->standing.torn || vote->receipts.term() >= latest_);
@@ -299,7 +303,7 @@ class Planner {
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };
 
-// A damaged candidate stays first, with the vote of a replica that has nothing.
+// Returns the votes without the damaged ones. A damaged candidate stays first, with an empty vote.
 std::vector<Vote> without_damaged(std::span<const Vote> votes) {
   std::vector<Vote> others;
   if (votes.front().memory == Memory::damaged) {
@@ -316,6 +320,7 @@ std::vector<Vote> without_damaged(std::span<const Vote> votes) {
 
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
                                             const Electorate& electorate) {
+  QUORATE_ASSERT(!votes.empty());
   const auto count = [&](Memory memory) {
     return static_cast<size_t>(std::ranges::count(votes, memory, &Vote::memory));
   };
@@ -342,7 +347,7 @@ runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
   if (!is_everyone) {
     return await_absent_voter("an absent replica may have the only copy of an acknowledged write");
   }
-  // All voters have responded, so no other replica can have more than they have together.
+  // Nobody is left to wait for, so go on with what the voters have, although writes may be lost.
   if (!has_majority) counted.assign(votes.begin(), votes.end());
   for (Vote& vote : counted) {
     if (!has_majority || vote.memory != Memory::damaged) vote.memory = Memory::intact;

@@ -1,5 +1,5 @@
-// plan_election() decides from the votes what the winner of an election must adopt, discard and
-// fetch (docs/internals/elections.md, "An election"). Thread: any; it is a pure function.
+// plan_election() decides from the votes which uncommitted changes a new leader adopts or discards,
+// and from whom it fetches (docs/internals/elections.md, "An election"). Thread: any; it is pure.
 #pragma once
 
 #include <optional>
@@ -13,7 +13,7 @@
 
 namespace quorate::coordinator {
 
-// The tail of another replica, which this one has to copy.
+// The uncommitted keys of another replica, which this one has to copy.
 struct AdoptedTail {
   object::NodeId source{};
   std::string keys;
@@ -21,41 +21,40 @@ struct AdoptedTail {
 };
 
 struct ElectionPlan {
-  // The coordinator of the latest term that the responding replicas know. It is all zeros if they
-  // know no term.
+  // The leader of the latest term that the voters know, or all zeros if they know none.
   object::NodeId last_winner{};
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
   std::vector<AdoptedTail> adopted;
   // The other voters that make the majority. Only they are asked to install the proposed term.
   std::vector<object::NodeId> installers;
-  // If the candidate's own tail is discarded, this is the source of its keys.
+  // If the candidate's own tail is discarded, this voter's keys replace those of the tail.
   std::optional<object::NodeId> discards_from;
-  bool is_discard_final = false;  // No other voter has a tail with the discarded turns.
+  bool is_discard_final = false;  // No other voter has the discarded changes.
   bool fetches_all = true;        // The candidate pulls all slots from the sources.
-  // A majority is given up or damaged, so committed changes may be lost.
+  // A majority has lost its data, so committed changes may be missing.
   bool is_unverified = false;
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
-  // What the winner of the last term has adopted, if it has opened no turn.
+  // The receipts that the previous leader had taken over, if it has sent no turn of its own.
   std::optional<ReceiptLog> inherited_receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
 
   // ---- power loss and damage
   storage::Rollback rollback;  // of earlier terms
-  // If this is set, the election is a rollback to the state of one voter, which has this position.
+  // If this is set, the election is a rollback: the group returns to this position of one voter.
   std::optional<storage::Position> rolls_back_to;
-  // The candidate may have changes that the group has given up, and compares its slots with this
-  // source's.
+  // The voter with which the candidate compares its slots (Divergence), if the candidate is damaged
+  // or may have changes that a rollback has undone.
   std::optional<object::NodeId> compares_with;
 };
 
 struct Electorate {
   size_t majority = 0;
-  size_t voters = 0;  // without those that are given up
+  size_t voters = 0;  // without the `removed` ones, whose data counts as lost
   size_t removed = 0;
   bool may_roll_back = false;
-  bool has_waited = false;  // for absent voters, as long as a rollback has to
+  bool has_waited = false;  // The delay before a rollback has passed.
 };
 
 // `votes` are granted and begin with the candidate's own. The error says which voter is missing.

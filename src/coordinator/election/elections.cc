@@ -13,7 +13,7 @@ using object::NodeId;
 
 constexpr uint64_t kElectionTickUs = 100'000;
 
-// Returns a callback. After so many calls it tells `done` whether all of them have passed true.
+// Returns a callback that, after `calls` calls, tells `done` whether all of them have passed true.
 auto when_all_succeed(size_t calls, std::move_only_function<void(bool)> done) {
   struct Pending {
     size_t calls = 0;
@@ -141,7 +141,8 @@ bool Elections::follows(const NodeId& node, uint16_t slot) const {
   return group != nullptr && group->standing().is_active && group->standing().promised.node == node;
 }
 
-// Only the coordinator of the installed term has every intent that matters.
+// A key that a prepared transaction has locked counts only in the quorum read of the leader,
+// because another reader may not know of that transaction.
 bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
   if (may_lack_changes(key) || !admits(reader, key.slot)) return false;
   const uint64_t seed = parts_.repair.store.shape().hash_seed;
@@ -190,7 +191,7 @@ object::SlotSet Elections::leased_slots(uint64_t now_us) const {
 
 // ---- power loss and damage
 
-// No quorum of a sloppy key promises anything.
+// Sloppy keys are exempt, because their quorum reads guarantee nothing anyway.
 bool Elections::may_lack_changes(const object::Key& key) const {
   const Group* const group = groups_.current(key.slot);
   const bool awaits_first_term = group != nullptr && group->standing().installed == Ballot() &&
@@ -212,7 +213,8 @@ bool Elections::admits(const NodeId& from, uint16_t slot) const {
   return group == nullptr || group->recovery().admits(from, slot);
 }
 
-// A turn of any other term than the installed one is a repair, because it has no place in that.
+// Records which turn has last changed the slot, for rollbacks. A turn from outside the installed
+// term has no position in it, and is recorded like a repair.
 void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
   const bool is_of_only_group =
       is_turn && applying_.size() == 1 && applying_[0]->parts().slots().contains(slot);
@@ -247,9 +249,9 @@ void Elections::note_damage(const object::SlotSet& slots) {
   }
 }
 
-// SlotSweep repairs no damaged row during a move, and the move cannot end while the row fails its
-// pulls. So this replica counts as damaged in that slot, and fetches it again with the next term
-// that it installs. That needs all other voters.
+// Marks slots with unreadable rows as damaged during a move, so that the next term fetches them
+// again. Otherwise the move would never end: it cannot copy such a row, and SlotSweep repairs none
+// during a move. All other voters must be healthy, because a damaged replica needs them all.
 void Elections::check_damaged_rows() {
   const cluster::ClusterView& view = *parts_.view;
   if (!view.is_moving() || !parts_.may_discard_writes()) return;
@@ -307,7 +309,7 @@ bool Elections::has_tail() const {
   return std::ranges::any_of(groups_.live(), [](const Group* of) { return !of->tail().empty(); });
 }
 
-// With one group, that is cheaper to ask than the table of all slots.
+// The first test avoids the lookup by slot in the common case.
 bool Elections::is_stale(const object::Key& key) const {
   if (groups_.live().size() == 1 && groups_.live().front()->tail().empty()) return false;
   const Tail* const tail = tail_of(key.slot);
@@ -357,7 +359,7 @@ uint64_t Elections::resolutions() const {
 
 // ---- turns
 
-// A node applies the commit records of distributed transactions as repairs from itself.
+// A repair from this node itself applies a committed distributed transaction, and is never refused.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
   const Group* const group = parts_.view == nullptr ? nullptr : group_of(change.slot);
   if (group == nullptr) return true;

@@ -35,7 +35,7 @@ class Elections final : public Terms {
   void end_turn();
 
   bool is_enabled() const { return parts_.view != nullptr && parts_.view->has_elections(); }
-  // Whether a write with the cluster's W must wait, because this node has no term for the slot.
+  // Whether a write with the cluster's W must wait, because this node is not the slot's leader yet.
   bool lacks_term(uint16_t slot) const {
     return has_strict_writes() && served_log(slot) == nullptr;
   }
@@ -45,20 +45,19 @@ class Elections final : public Terms {
   bool follows(const object::NodeId& node, uint16_t slot) const;
   // Whether this replica's state of the key may count in the node's quorum read.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
-  // Whether this replica is complete in a term of each of its current groups.
+  // Whether this replica has caught up with a term in each of its current groups.
   bool has_handed_over() const;
-  // Whether this node has its places in the ring, and an election could use its copy of each of its
-  // groups. A group with a dead voter does not count, because it may never install a term.
+  // Whether this node has joined the ring and has installed a term in each of its groups. Groups
+  // with a dead voter are ignored, because they may never elect a leader.
   bool is_complete_voter() const;
-  // This node has begun or ceased to serve a term.
   void on_role_changed();
   void add_statistics(ElectionStats& stats) const;
-  // Returns the key's group if a write that needs so many copies may meet changes of the other kind
-  // there, and null otherwise. All changes of a sloppy key are loose.
+  // Returns the key's group if a write with W = `copies` must be checked for mixing strict and
+  // loose changes (mixed_writes.h), and null otherwise. A sloppy key has only loose changes.
   Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
     Group* const group = groups_.current(key.slot);
     if (group == nullptr) return nullptr;
-    // Where all writes are loose, the only strict changes are those of keys that are locked.
+    // With W <= N/2 only transactions make strict changes, and the leader holds their locks.
     const bool may_mix = has_strict_writes() ? group->may_have_loose_changes() ||
                                                    2 * copies <= parts_.view->quorum().replicas
                                              : group->served() == nullptr;
@@ -74,16 +73,16 @@ class Elections final : public Terms {
   void give_up_leases() { leases_.give_up(); }
 
   // ---- power loss and damage
-  // Whether this replica may have forgotten changes of the key, or its group has yet to inherit
-  // them.
+  // Whether this replica may lack committed changes of the key: after a power loss or damage, or in
+  // a new group that has not taken over its slots' data yet.
   bool may_lack_changes(const object::Key& key) const;
-  // Whether this replica has yet to recover in a group that has enough healthy voters for that.
+  // Whether this replica may have lost writes in a group whose majority can restore them.
   bool is_about_to_recover() const;
-  // As in repair::ReplicaAccess.
+  // Whether the node's copy of the slot may be merged, which a pending rollback forbids.
   bool admits(const object::NodeId& from, uint16_t slot) const;
   // A turn or a repair of the node has changed the slot.
   void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
-  // This replica has dropped a damaged slot, whose changes all others have.
+  // This replica has dropped a damaged slot, to fetch it again from the others.
   void note_dropped(uint16_t slot);
   // This node has started from an older copy of its directory, so all its slots are damaged.
   void note_restore();
@@ -111,11 +110,12 @@ class Elections final : public Terms {
   void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
   void when_all_committed(Committed done) override;
   uint64_t resolutions() const;
-  // As in ShardCluster. A group needs a further turn unless its slots are among the leased ones.
+  // Tells `done` whether a read of the slots saw only committed changes, at their present leader. A
+  // group whose slots are not all `leased` proves that by committing an empty turn.
   void confirm_read(const object::SlotSet& slots, const object::SlotSet& leased, Committed done);
 
   // ---- for Replicator
-  // Returns the kind of a write of the key that needs so many copies, or fewer.
+  // Returns whether a write of the key with W = `copies` needs a majority (strict) or not (loose).
   Durability durability_of(std::string_view key, unsigned copies) const {
     const bool is_strict = has_strict_writes() && 2 * copies > parts_.view->quorum().replicas &&
                            !parts_.view->conflict_policies().sloppy(key);
@@ -127,12 +127,12 @@ class Elections final : public Terms {
   }
   // Whether a repair or a loose change from the node may be merged now.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
-  // Notes a change that this node has made in the turn, which is not opened yet.
+  // Notes a change that this node has made in the current turn, before the turn is sent.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
   using OpenedTurns = boost::container::small_vector<OpenedTurn, 4>;
-  // Returns the groups that have something in the turn.
+  // Closes the turn to further changes, and returns a header for each group that it has changed.
   OpenedTurns open(uint64_t turn);
-  // Replies no longer wait for some turns. REQUIRES: they are not released yet.
+  // Some turns have reached their quorum or timed out. REQUIRES: their replies are still held.
   void on_turns_resolved();
   // Accepts the turn of another node in all its groups or in none. REQUIRES: an accepted turn is
   // applied at once.
@@ -141,7 +141,7 @@ class Elections final : public Terms {
   // ---- for ShardCluster
   // Asks the node whether it still follows the terms of this one.
   void confirm_terms_with(const object::NodeId& node);
-  // As in Group, for all of them.
+  // Confirms that this node still leads each of its groups, as Group::doubt_term() does.
   void doubt_terms();
 
  private:
@@ -154,12 +154,11 @@ class Elections final : public Terms {
     const Group* const group = groups_.current(slot);
     return group == nullptr ? nullptr : group->served();
   }
-  // Returns the slot's tail, or null if that is empty.
   Tail* tail_of(uint16_t slot) const {
     Group* const group = groups_.owner(slot);
     return group == nullptr || group->tail().empty() ? nullptr : &group->tail();
   }
-  // Returns the group that decides about the slot here, or null.
+  // Returns the group whose tail covers the slot, or else the slot's current group, or null.
   Group* group_of(uint16_t slot) const {
     Group* const owner = groups_.owner(slot);
     return owner != nullptr ? owner : groups_.current(slot);
@@ -171,12 +170,12 @@ class Elections final : public Terms {
   GroupTable groups_;
   TermLeases leases_;
   ReceiptClient receipt_client_;
-  // The groups in whose installed terms the last accepted message had a turn, and its number.
+  // The turn that is being applied, and the groups for which it belongs to the installed term.
   boost::container::small_vector<const Group*, 4> applying_;
   uint64_t applying_turn_ = 0;
   bool is_applying_latest_ = false;  // None of those groups has had a later turn.
-  bool may_be_recovering_ =
-      false;  // as of the last tick, so that a turn need not look at all slots
+  // This is cached at each tick, so that a turn need not look at all slots.
+  bool may_be_recovering_ = false;
   std::function<void()> on_change_;
   std::unique_ptr<runtime::Timer> tick_;
 };

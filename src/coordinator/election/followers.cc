@@ -77,7 +77,7 @@ void Followers::send(size_t index) {
     committed = request.committed;
   }
   if (follower.state == Installation::failed) {
-    // An outcome of a later turn arrives with that turn.
+    // Uncommitted outcomes of an established term are left out, because their turns carry them.
     request.records = parts_.shard.store().intents().encoded([&](const storage::RecordId& id) {
       return parts_.slots().contains(id.slot) &&
              (!committed || !parts_.tail.keys().outcomes.contains(id));
@@ -111,11 +111,12 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     storage::GroupHistory next = parts_.history();
     if (std::erase(next.rollback.quarantined, follower.id) != 0) {
       parts_.shard.history().save(parts_.id(), next);
-      for (Follower& other : followers_) other.is_in_doubt = true;  // They learn of it then.
+      // Tell all followers that this one has left its quarantine.
+      for (Follower& other : followers_) other.is_in_doubt = true;
     }
     parts_.host().on_installed(follower.id);
   }
-  // The timer's turn ends with update().
+  // The timer only wakes the event loop, which calls update() at the end of each turn.
   if (!is_installed) retry_ = parts_.loop().start_timer(delay_us, 0, [] {});
   on_change_();
 }

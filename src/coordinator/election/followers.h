@@ -1,5 +1,5 @@
-// Followers has the other voters install the term that this node has won, and keeps doing so for
-// voters that return. It also tells them which turns are committed, if no further turn does that.
+// Followers is the leader's record of the other voters. It sends InstallRequests until each has
+// installed the term and caught up. It also announces commits when no further turn carries them.
 //
 // Ownership: a shared_ptr owns it, and responses are ignored once it is destroyed. Thread: the
 // shard's.
@@ -19,23 +19,22 @@ namespace quorate::coordinator {
 
 class Followers : public std::enable_shared_from_this<Followers> {
  public:
-  // While the term is only proposed, only the `installers` are asked. `on_change` is called when
-  // has_majority() or is_superseded() may have changed. It may destroy this object. REQUIRES: the
+  // Until the term is established, only the `installers` are asked. `on_change` is called when
+  // has_majority() or is_superseded() may have changed, and may destroy this object. REQUIRES: the
   // parts outlive it.
   Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
             const std::vector<object::NodeId>& installers, std::function<void()> on_change);
 
   // Whether a majority has installed the term.
   bool has_majority() const;
-  // Whether enough installers have installed the term, or are healthy.
+  // Whether a majority can still install the term, counting the healthy installers.
   bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.
   bool is_superseded() const { return is_superseded_; }
   bool is_complete(const object::NodeId& voter) const;
   void establish() { stage_ = InstallRequest::Stage::established; }
-  // The voter has refused a turn or has reconnected, so it may have lost track of the term.
+  // Sends the voter another InstallRequest, because it has refused a turn or has reconnected.
   void doubt(const object::NodeId& voter);
-  // Sends the requests that are due.
   void update();
 
  private:
@@ -45,7 +44,7 @@ class Followers : public std::enable_shared_from_this<Followers> {
     Installation state = Installation::failed;
     bool is_in_doubt = false;
     bool has_request = false;
-    std::optional<uint64_t> committed = {};  // as it was last told
+    std::optional<uint64_t> committed = {};  // the last committed turn that it was told of
     uint64_t retry_at_us = 0;
   };
 

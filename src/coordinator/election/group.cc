@@ -28,7 +28,7 @@ constexpr size_t kLooseKeysMax = 1'000'000;
 constexpr std::string_view kInstallersFailed = "the voters that it needs have failed";
 constexpr std::string_view kSuperseded = "a voter has promised a higher ballot";
 
-// Such voters never vote again, so no election can replace a key of this node by their copy.
+// Whether all other voters are gone for good, so that no election can discard this node's changes.
 bool are_other_voters_superseded(const ElectionParts& parts) {
   const cluster::ClusterView& view = parts.view();
   return std::ranges::all_of(parts.voters(), [&view](const object::NodeId& voter) {
@@ -67,10 +67,10 @@ void Group::follow_view(Phase phase) {
   step_down("the view names another node");
 }
 
-// The proposed term waits for voters that are gone now, so others must be asked.
+// Whether the proposed term cannot get its majority, because voters that it needs have failed.
 bool Group::is_stuck() const { return role_ == Role::proposed && !followers_->can_get_majority(); }
 
-// Nothing can decide about the tail of a lone node, or of one that is no member.
+// Whether the uncommitted changes must be kept as they are, because this node holds no elections.
 bool Group::must_keep_tail() const {
   return !tail_.empty() && (parts_.view().alone() || parts_.view().self() == ClusterView::kNobody);
 }
@@ -88,7 +88,7 @@ bool Group::may_order_writes() const {
          parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kAllVotesTimeoutUs;
 }
 
-// The barrier is posted, because the present turn may have been sent already.
+// The empty turn is posted, because the current turn may have been sent already.
 void Group::doubt_term() {
   if (served() == nullptr) return;
   ++doubts_;
@@ -99,7 +99,7 @@ void Group::doubt_term() {
   });
 }
 
-// The turns in flight may still commit, so the tail stays live.
+// The tail is not frozen here, because the turns in flight may still commit.
 void Group::step_down(std::string_view reason) {
   const bool has_served = served() != nullptr;
   if (role_ > Role::candidate) {
@@ -129,13 +129,13 @@ void Group::retire() {
   tail_.freeze();
   storage::Standing next = standing();
   next.is_active = false;
-  next.torn =
-      true;  // A successor may take a part of it, so a late acknowledgement commits nothing.
+  // Late acknowledgements must not commit the tail, because a new group may take over a part of it.
+  next.torn = true;
   parts_.state.save(next);
 }
 
-// A replica that is complete in the closing term, or in a later one, has the same state as its
-// winner. So its tail is committed, unless it was replacing those keys.
+// Records that `term` has closed the group. A replica that has caught up with that term has the
+// final state, so its tail counts as committed, unless it was still replacing those keys.
 void Group::close(const Ballot& term) {
   QUORATE_ASSERT(parts_.phase == Phase::closing);
   const bool was_replacing_keys = standing().torn && !tail_.empty();
@@ -179,6 +179,7 @@ void Group::spread_closure() {
 }
 
 void Group::note_damage() {
+  QUORATE_ASSERT(parts_.memory() == storage::Memory::damaged);
   step_down("this replica is damaged");
   voter_.stop();
   voter_.note_damage();
@@ -198,7 +199,7 @@ void Group::end_turn() {
     campaign_ = campaign();
     campaign_.start();
   }
-  // The winner is a majority by itself if there are no other voters, or they are given up.
+  // The new leader is a majority by itself if no other voter remains.
   if (role_ == Role::proposed && followers_->has_majority()) on_followers_changed();
   if (followers_ != nullptr) followers_->update();
   receipts_.end_turn(served());
@@ -208,7 +209,7 @@ Async<Status> Group::campaign() {
   QUORATE_ASSERT(role_ == Role::candidate && followers_ == nullptr);
   bool has_complained = false;
   std::vector<NodeId> installers;
-  // The journal has been written for this turn, so nothing may be promised before the next one.
+  // Even the first attempt waits for the next turn, because this one's journal write is over.
   for (uint64_t delay_us = 0;;) {
     co_await runtime::delay(parts_.loop(), delay_us);
     if (standing().torn) adopted_receipts_.clear();
@@ -216,7 +217,7 @@ Async<Status> Group::campaign() {
     if (victory) {
       installers = std::move(victory->installers);
       if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->last_winner);
-      // If this node has only proposed the previous term, its decisions are adopted with it.
+      // Keep the receipts from this node's previous victory if that term is the one being adopted.
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term())
         adopted_receipts_.clear();
@@ -325,7 +326,7 @@ Group::Obstacle Group::obstacle_to(const object::Key& key, Durability durability
   return !is_loose && loose_keys_.contains(key.hash) ? Obstacle::quorum_read : Obstacle::none;
 }
 
-// A write that need not wait itself still runs after those whose calls are posted already.
+// `done` is always posted, so that a write cannot overtake earlier ones that were just released.
 void Group::await_commit(const object::Key& key, Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
   mixed_.add_waiter(key.hash);
@@ -355,7 +356,8 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
     return;
   }
   if (durability == Durability::loose && !parts_.view().has_strict_writes()) {
-    tail_.protect(change);  // Only the decision of a transaction could be discarded.
+    // With W <= N/2 the tail has only keys of transactions, and this change must not be discarded.
+    tail_.protect(change);
   } else if (has_followers()) {
     if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
       tail_.add(turn, change, Durability::loose);
@@ -384,13 +386,14 @@ void Group::write(const storage::RecordId& id, std::string_view record) {
 }
 
 void Group::replicate_erasure(const storage::RecordId& id) {
+  QUORATE_ASSERT(served() != nullptr);
   storage::IntentTable::add_update(id, {}, unsent_records_);
   parts_.loop().start_once(erasure_timer_, kErasureDelayUs, [this] {
     if (served() != nullptr && !unsent_records_.empty()) confirm();
   });
 }
 
-// Nothing waits for the majority of a turn whose writes have lowered W, so another one follows it.
+// A turn with only loose changes is not awaited at a majority, so an empty strict turn follows it.
 void Group::when_committed(Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
   const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.first_slot);
@@ -443,7 +446,8 @@ void Group::on_turns_resolved() {
 
 // ---- other replicas
 
-// A voter that has restarted can vouch for no receipt until it has accepted a turn.
+// Makes the voter confirm the term. It also gets an empty turn, because after a restart its
+// receipts are of no use to an election until it has accepted a turn.
 void Group::confirm_term_with(const NodeId& node) {
   if (followers_ == nullptr || !std::ranges::binary_search(parts_.voters(), node)) return;
   followers_->doubt(node);
@@ -492,7 +496,8 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<b
     return respond(true);
   }
   if (request.sources == std::vector{with}) {
-    tail_.allow_repairs(request.sources);  // The candidate has yet to name the tail's keys.
+    // The candidate offers its own changes first, and may not fetch the tail's keys yet.
+    tail_.allow_repairs(request.sources);
   } else if (tail_.is_frozen()) {
     tail_.share_with(with);
   }

@@ -1,15 +1,15 @@
-// Group makes sure that one coordinator at a time commits changes of a group of slots, and that the
-// last changes of its predecessor are adopted or discarded for good (docs/internals/elections.md).
+// Group is this replica's consensus state machine for one group of slots. Its leader commits turns
+// (Raft's log entries), each with the changes of one pass of the event loop. An election adopts or
+// discards the previous leader's uncommitted changes for good (docs/internals/elections.md).
 //
-// The view says which node should coordinate. That node stands for election (Candidate), has the
-// replicas (Voter) install its term (Followers), and then serves until the view changes, a voter
-// promises a higher ballot, or a turn fails to commit (TermLog).
+// There are no election timeouts: the node that the cluster view names campaigns (Candidate). Its
+// term is *proposed* until a majority (Voter) has installed it (Followers). It then leads until the
+// view changes, a voter promises a higher ballot, or a turn fails to commit (TermLog).
 //
 //   follower ──> candidate ──> proposed ──> established
 //       ^────────────┴─────────────┴─────────────┘
 //
-// A move replaces the group. Its last election then establishes a term without turns, which closes
-// it (Phase). Thread: the shard's.
+// A new ring replaces the group, which a last election then closes (Phase). Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_set.hpp>
@@ -42,7 +42,7 @@ class Group;
 struct OpenedTurn {
   Group* group = nullptr;
   std::shared_ptr<TermLog> log;
-  TurnHeader header;  // It views buffers that stay valid until the next change of the group.
+  TurnHeader header;  // It points into buffers that are valid until the group changes.
 };
 
 class Group {
@@ -58,9 +58,9 @@ class Group {
   void end_turn();
   void tick();
   bool has_work() const;
-  // Ends this replica's part in the group. What is left of its tail can only be discarded.
+  // Ends this replica's part in the group. Its remaining uncommitted changes can only be discarded.
   void retire();
-  // Learns from the request whether the group is closed, and returns the response.
+  // Closes the group if the request says so, and returns what this replica knows about the closure.
   Vote exchange_closure(const ClosureRequest& request);
   // REQUIRES: the group's slots have just been marked as damaged.
   void note_damage();
@@ -74,7 +74,7 @@ class Group {
   ReplicaRecovery& recovery() { return recovery_; }
   Receipts& receipts() { return receipts_; }
   bool is_current() const { return parts_.is_current(); }
-  // Returns the log of the term that this node serves, or null.
+  // Returns the term's log if this node is the established leader, and null otherwise.
   const TermLog* served() const {
     return role_ == Role::established && is_current() ? log_.get() : nullptr;
   }
@@ -86,22 +86,23 @@ class Group {
   const Followers& followers() const { return *followers_; }
   GroupLease& lease() { return lease_; }
   const GroupLease& lease() const { return lease_; }
-  // Whether this node may order writes, if its view names it. Without a term they must be loose.
+  // Whether this node, if its view names it, may order writes. It may as the leader. Without a
+  // majority, or after a long election, it may still order loose writes, which need no majority.
   bool may_order_writes() const;
-  // Orders no writes until a further turn has shown that the served term is still the latest.
+  // Suspends writes until an empty turn has committed, which proves that this node still leads.
   void doubt_term();
   void add_statistics(ElectionStats& stats) const;
 
   // ---- writes of both kinds
-  // What a write must wait for, because its key has changes of the other kind that a majority
-  // lacks.
+  // What a write must wait for, so that its key does not get both strict and loose changes that a
+  // majority lacks (mixed_writes.h).
   enum class Obstacle : uint8_t {
     none,
-    commit,       // of this term's turns
-    quorum_read,  // It spreads the changes that this node has made without a term.
+    commit,       // the commit of this term's turns
+    quorum_read,  // a read repair of the changes that this node made while it was not the leader
     election,
   };
-  // `has_waited` says that the write has had its place in the key's queue.
+  // With `has_waited`, the write has been queued once and does not queue behind other writes again.
   Obstacle obstacle_to(const object::Key& key, Durability durability, bool has_waited);
   bool may_have_loose_changes() const { return mixed_.is_tracking() || !loose_keys_.empty(); }
   // Queues a write until the turns so far have committed or failed. REQUIRES: served().
@@ -109,7 +110,7 @@ class Group {
   void note_spread(const object::Key& key) { loose_keys_.erase(key.hash); }
 
   // ---- turns
-  // Notes a change that this node has made in the turn, which is not opened yet.
+  // Notes a change that this node has made in the current turn, before the turn is sent.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
   // These are as in Terms. REQUIRES: served().
   void write(const storage::RecordId& id, std::string_view record);
@@ -121,13 +122,13 @@ class Group {
   void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
   // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
   void on_refused(const TermLog& log, const object::NodeId& voter, bool is_superseded);
-  // Replies no longer wait for some turns. REQUIRES: no reply is released yet.
+  // Some turns have reached their quorum or timed out. REQUIRES: their replies are still held.
   void on_turns_resolved();
 
   // ---- other replicas
   void confirm_term_with(const object::NodeId& node);
   void share(const object::NodeId& with, ShareRequest request, cluster::Responder<bool> respond);
-  // Whether the node may have this replica's keys, as far as damage is concerned.
+  // Whether the node may fetch the slot's keys. A damaged replica serves only its candidate.
   bool shares_with(const object::NodeId& node, uint16_t slot) const;
   // Commits an empty turn, if this node serves the term.
   void commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
@@ -170,12 +171,12 @@ class Group {
   // These describe the last term that this node has won. Its turns may commit after it has ended.
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`
-  std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
-  std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
+  std::vector<ReceiptLog> adopted_receipts_;  // for Receipts::keep_decided()
+  std::optional<Durability> unopened_;        // the strictest kind among the unsent changes, if any
   std::string unsent_records_, sent_records_;  // updates of IntentTable
   std::unique_ptr<runtime::Timer> erasure_timer_;
   std::vector<CommitWaiter> commit_waiters_;
-  // The hashes of the keys that this node has changed without a term, until a majority has them.
+  // The hashes of the keys that this node changed while not the leader, until a majority has them.
   boost::unordered_flat_set<uint64_t> loose_keys_;
   uint64_t last_loose_turn_ = 0;
   MixedWrites mixed_;

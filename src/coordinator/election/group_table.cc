@@ -48,6 +48,7 @@ bool GroupTable::has_frozen_tail(const object::SlotSet& slots) const {
 // ---- views
 
 void GroupTable::follow_view(const ClusterView* before) {
+  QUORATE_ASSERT(parts_.view != nullptr);
   const ClusterView& view = *parts_.view;
   if (before == nullptr || before->has_elections() != view.has_elections() ||
       before->groups().digest() != view.groups().digest() ||
@@ -68,7 +69,8 @@ void GroupTable::follow_view(const ClusterView* before) {
   forget_needless_losses();
 }
 
-// No term will end the recovery of a slot that this replica neither holds nor has a group for.
+// Stops counting slots as recovering if no election will restore them, because this replica no
+// longer holds them or the cluster's writes need no majority.
 void GroupTable::forget_needless_losses() {
   const ClusterView& view = *parts_.view;
   object::SlotSet needless;
@@ -131,8 +133,8 @@ void GroupTable::tick() {
   if (!parts_.view->handing_over()) erase_foreign_records();
 }
 
-// The handover has ended, so other nodes have every committed change of the slots that this one no
-// longer holds.
+// Deletes the state of an old group after the handover. Slots that have moved away are dropped if
+// they have uncommitted changes. That is safe, because their new replicas have every committed one.
 void GroupTable::sweep(Group& group) {
   const ClusterView& view = *parts_.view;
   if (!view.has_elections() && !view.alone()) return;

@@ -2,8 +2,8 @@
 // to their successors (docs/internals/elections.md, "Groups").
 //
 // Invariant: of the groups that share a slot, at most one is *active*, and only that one promises
-// ballots and accepts uncommitted turns. A group becomes active with its first promise, for which
-// its predecessors must be closed. It takes over their ballots, and what is left of their tails.
+// ballots and accepts uncommitted turns. A group becomes active with its first promise, once the
+// groups that it replaces are closed. It takes over their ballots and their uncommitted keys.
 //
 // A Group is never destroyed before the table, so that callbacks may refer to it. Thread: the
 // shard's.
@@ -36,17 +36,17 @@ class GroupTable {
   // Also removes the state that no group needs any more.
   void tick();
 
-  // These return null if there is no such group.
+  // These three return null if there is no such group.
   Group* find(uint64_t id) const;
-  // The group of the view that has the slot, if this node is one of its voters.
+  // The slot's group in the active ring, if this node is one of its voters.
   Group* current(uint16_t slot) const { return current_[slot]; }
-  // The group whose tail may name keys of the slot.
+  // The group that tracks the slot's uncommitted keys, which may be a closed one.
   Group* owner(uint16_t slot) const { return owner_[slot]; }
   // The groups that are current or closing, or that have state on disk.
   const std::vector<Group*>& live() const { return live_; }
-  // Those of them that Group::has_work() for, or had at the last tick.
+  // The live groups for which Group::has_work() was true at the last tick or change of the view.
   const std::vector<Group*>& working() const { return working_; }
-  // Visits all groups, also those that are forgotten.
+  // Visits all groups, including those that are no longer live.
   template <class Visit>
   void for_each(const Visit& visit) const {
     for (const auto& [id, group] : groups_) visit(*group);
@@ -57,13 +57,13 @@ class GroupTable {
   std::vector<Group*>& unopened() { return unopened_; }
 
   // ---- succession
-  // Whether this replica is a voter of a group with some of the slots that is not closed yet.
+  // Whether one of the slots is in an old group of this replica that is not closed yet.
   bool is_closing(const object::SlotSet& slots) const;
   // Returns this replica's vote in the group with these slots and this ID. The caller still has to
   // check its view, and to promise.
   Vote vote_for(const object::SlotSet& slots, uint64_t id, const object::NodeId& candidate,
                 const VoteRequest& request) const;
-  // Adds the slots' records to the vote.
+  // Adds the slots' records of two-phase commit to the vote.
   void add_records(const object::SlotSet& slots, Vote& vote) const;
   void erase_records(const object::SlotSet& slots);
   void erase_records(const std::set<storage::RecordId>& ids);
@@ -71,7 +71,7 @@ class GroupTable {
   Ballot promised_in(const object::SlotSet& slots) const;
   // REQUIRES: the group is not active.
   void activate(uint64_t id);
-  // No group with one of these slots is complete or final any more.
+  // Notes in each group with one of these slots that this replica lacks committed changes.
   void note_incomplete(const object::SlotSet& slots) const;
 
  private:
@@ -79,7 +79,7 @@ class GroupTable {
   storage::Rollback inherited_rollback(const object::SlotSet& slots) const;
   Group& open(storage::ElectionState& state);
   void forget_needless_losses();
-  // Opens the groups in which this node is a voter.
+  // Opens those of the groups in which this node is a voter.
   std::vector<Group*> open_all(const cluster::SlotGroups& groups);
   void index();
   void sweep(Group& group);

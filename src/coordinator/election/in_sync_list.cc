@@ -8,8 +8,8 @@
 
 namespace quorate::coordinator {
 
-// No sync is needed, because recovery keeps a prefix of the journal. A shard that is not intact may
-// already have lost turns that the member has acknowledged.
+// The removal needs no sync, because recovery keeps a prefix of the journal. A shard that may have
+// lost writes removes nobody, because the member may have the only copy of those.
 void InSyncList::remove(const object::NodeId& member) {
   storage::TurnHistory& history = coordinator_.store().elections().history();
   std::vector<object::NodeId> unlisted = history.unlisted();

@@ -37,7 +37,7 @@ Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64
 
 }  // namespace
 
-// A damaged voter may have forgotten that it has installed a term, so it proves nothing.
+// Damaged voters are not counted, because they may have forgotten that they have installed a term.
 bool Inheritance::is_due(const std::vector<Vote>& votes) const {
   if (!parts_.is_current() || parts_.view().closing_groups() == nullptr) return false;
   size_t witnesses = 0;
@@ -66,7 +66,7 @@ Async<runtime::Result<Inheritance::Predecessors>> Inheritance::find() {
   co_return predecessors;
 }
 
-// A replica may be final without knowing it, until a later request tells it the closing term.
+// The request names the closing term if known, because a replica needs it to tell that it is final.
 Async<Status> Inheritance::find_source(Predecessor& predecessor) {
   std::vector<NodeId> voters = predecessor.voters;
   std::erase_if(voters, [this](const NodeId& voter) { return !parts_.responds(voter); });
@@ -86,7 +86,7 @@ Async<Status> Inheritance::find_source(Predecessor& predecessor) {
                           "no replica of a previous group is known to have its final state");
 }
 
-// The tail goes first, because its keys refuse repairs.
+// The uncommitted keys are discarded before the fetch, because they would refuse fetched changes.
 Async<Status> Inheritance::take(Predecessors predecessors) {
   std::vector<NodeId> sources;
   storage::Rollback rollback = parts_.history().rollback;
@@ -133,7 +133,7 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
     for (const NodeId& voter : predecessor.voters) {
       if (voter == self || !parts_.responds(voter)) continue;
       Async<Status> pulling = repair_.pull(predecessor.slots, std::vector(1, voter));
-      (void)co_await pulling;  // A slot in the voter's tail fails.
+      (void)co_await pulling;  // This is best effort: slots with uncommitted keys fail.
     }
     co_return Status();
   }
@@ -141,7 +141,7 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
   if (source.front() == self) co_return Status();
   Status status = co_await repair_.pull(predecessor.slots, source);
   if (!status) co_return status;
-  // The source may have dropped a damaged slot in the meantime.
+  // Check that the source is still final, because it may have dropped a damaged slot meanwhile.
   const ClosureRequest request{{}, predecessor.slots};
   const std::vector<Vote> votes =
       co_await ask_for_closure(parts_.shard, predecessor.group, request, source);
@@ -151,7 +151,7 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
   co_return Status();
 }
 
-// No voter has acknowledged a turn of this group, so a power cut has made none forget one.
+// Voters that have lost power count as intact, because the new group has no turns to forget yet.
 void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecessors) const {
   for (Vote& vote : votes) {
     if (vote.memory != Memory::damaged) vote.memory = Memory::intact;
@@ -162,7 +162,7 @@ void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecesso
   own.tail = own.tail_records = {};
   own.records = parts_.shard.store().intents().encoded(
       [this](const storage::RecordId& id) { return parts_.slots().contains(id.slot); });
-  // Any ballot lets this replica replace the tails of closed groups, which have none.
+  // The tails of closed groups have no term, so any ballot qualifies this replica to replace them.
   own.standing.complete = {1, own.voter};
   for (const Predecessor& of : predecessors) {
     if (of.source) own.history.rollback.add(of.source->history.rollback);

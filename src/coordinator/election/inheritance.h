@@ -1,10 +1,8 @@
-// Inheritance gives the first winner of a group the state with which its predecessors have closed
-// (docs/internals/consensus.md, "Groups that close").
+// Inheritance gives the first leader of a new group the final state of its *predecessors*, the
+// groups that had its slots before a ring change (docs/internals/consensus.md).
 //
 // A replica of a closed group is *final* if it has every change that the group has committed, and
-// none that it has discarded. One final replica of each predecessor is therefore enough.
-//
-// Thread: the shard's.
+// none that it has discarded. So one final replica of each is enough. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -27,7 +25,7 @@ class Inheritance {
     uint64_t group = 0;
     object::SlotSet slots;  // those that this group takes over from it
     std::vector<object::NodeId> voters;
-    // The response of a final replica. There is none if all of those are given up or damaged.
+    // The response of a final replica, or nothing if all final replicas have lost their data.
     std::optional<Vote> source = {};
   };
   using Predecessors = std::vector<Predecessor>;
@@ -39,11 +37,12 @@ class Inheritance {
 
   // Whether these votes are for the first term of a group that has predecessors.
   bool is_due(const std::vector<Vote>& votes) const;
-  // Fails while a predecessor is not closed, or only an absent replica may be final.
+  // Finds a final replica of each predecessor. It fails while one is not closed, or if only an
+  // absent replica may be final.
   runtime::Async<runtime::Result<Predecessors>> find();
-  // Makes this replica final in all slots. REQUIRES: is_due() for a majority of promises.
+  // Fetches the predecessors' final state. REQUIRES: is_due() holds for a majority of promises.
   runtime::Async<runtime::Status> take(Predecessors predecessors);
-  // Changes the votes, which begin with this replica's own, to what they mean after take().
+  // Rewrites the votes, of which the first is this replica's, as if take() had run before them.
   void amend(std::vector<Vote>& votes, const Predecessors& predecessors) const;
 
  private:

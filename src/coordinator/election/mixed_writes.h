@@ -1,10 +1,8 @@
-// MixedWrites remembers of which kind the uncommitted changes of a group's keys are, so that a
-// write of the other kind can wait for their commit (docs/internals/consensus.md, "Loose writes").
-// An election could neither keep nor discard a key that had both kinds.
+// MixedWrites keeps a key from having uncommitted strict and loose changes at once. An election may
+// have to discard a strict change, which needs a majority, but must keep a loose one. So a write of
+// the other kind waits for the commit (docs/internals/consensus.md).
 //
-// It costs nothing until a connection lowers W, and stops again when none has for a while.
-//
-// Thread: the shard's.
+// It tracks keys only while loose writes occur. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -18,7 +16,7 @@ namespace quorate::coordinator {
 class MixedWrites {
  public:
   bool is_tracking() const { return is_tracking_; }
-  // A loose write is about to run. `last_turn` is that of the shard's latest change.
+  // Starts to track keys, before a loose write runs. `last_turn` is the shard's latest change.
   void expect_loose_write(uint64_t last_turn) {
     if (!std::exchange(is_tracking_, true)) untracked_turn_ = last_turn;
     has_loose_write_ = true;
@@ -41,7 +39,7 @@ class MixedWrites {
     if (--waiters_.at(key_hash) == 0) waiters_.erase(key_hash);
   }
 
-  // Call it from time to time.
+  // Forgets committed changes, and stops tracking if no loose write has come since the last call.
   void forget_committed(uint64_t committed) {
     erase_if(last_changes_, [&](const auto& of) { return of.second.turn <= committed; });
     if (std::exchange(has_loose_write_, false) || !waiters_.empty()) return;

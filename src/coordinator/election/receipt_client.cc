@@ -13,19 +13,20 @@ namespace {
 
 constexpr uint64_t kRecoveryTimeoutUs = 5'000'000;
 constexpr uint64_t kReceiptCallUs = 1'000'000;
-// The delay before a request is repeated, while the view still names a failed coordinator.
+// The delay before a request is repeated, for example while the view still names a failed leader.
 constexpr uint64_t kReceiptRetryUs = 20'000;
-// The position advances, and an old one may lie before a gap in the receipts of some voter.
+// The term is fetched again this often to advance Sender::position. With an old position, a
+// recovery would need old receipts, which a voter may lack.
 constexpr uint64_t kTermRefreshUs = 1'000'000;
 // If the term stays unknown for this long, batches are sent without receipts, so that clients get
-// the coordinator's own replies.
+// the leader's reply or error instead of waiting.
 constexpr uint64_t kTermWaitUs = 4'000'000;
 
 }  // namespace
 
 std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
                                                         const object::NodeId& coordinator) {
-  // A receipt only says that a majority has the write.
+  // A receipt proves only that a majority has the write, so it is useless with any other W.
   const cluster::Quorum& quorum = parts_.view->quorum();
   if (group == 0 || quorum.write != quorum.replicas / 2 + 1) return std::nullopt;
   Sender& sender = senders_[group];
@@ -62,7 +63,8 @@ bool ReceiptClient::update_term(uint64_t group, const object::NodeId& coordinato
   }
   const uint64_t now_us = parts_.now_us();
   const bool was_idle = now_us > sender.asked_us + kTermWaitUs;
-  if (was_idle && !has_promised) sender.distrusted = sender.term;  // It may have ended long ago.
+  // After a long idle period the cached term may have ended, so it is fetched again.
+  if (was_idle && !has_promised) sender.distrusted = sender.term;
   const bool is_known = sender.term.node == coordinator && sender.term != sender.distrusted;
   if (is_known) sender.unknown_since_us.reset();
   if (is_known && has_promised) [[likely]]
@@ -89,7 +91,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
     if (served && served->term != Ballot()) {
       sender.term = served->term;
       sender.position = served->committed;
-      // The coordinator refuses its own ballot while its view lacks the group.
+      // The term may be valid after all: a leader refuses batches while its view lacks the group.
       if (sender.distrusted == served->term) sender.distrusted = {};
     }
     done();
@@ -137,7 +139,7 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
     response = co_await ask_for_receipt(claim, voters.front());
   }
   if (response.state == State::unknown) {
-    // One of the other voters may have coordinated since the batch's term.
+    // Another voter may have been the leader in between, and then it has the receipts.
     for (size_t i = 1; i < voters.size() && response.state != State::known; ++i) {
       response = co_await ask_for_receipt(claim, voters[i]);
     }

@@ -13,9 +13,9 @@ namespace quorate::coordinator {
 namespace {
 
 constexpr size_t kDecidedTermsMax = 4;
-// Without changes no turn takes the records along, so those that are not needed are removed.
+// Receipts of reads pile up while no write sends them. Above this size, obsolete ones are removed.
 constexpr size_t kPrunedBytesMin = size_t{64} << 10;
-// One batch that stays open keeps all later records. Beyond this, the replies of reads are omitted.
+// An open batch keeps all later receipts alive. Above this size, replies to reads are not recorded.
 constexpr size_t kUnsentBytesMax = size_t{1} << 20;
 // A request waits this long for an election or a commit, and is then sent again.
 constexpr uint64_t kPendingRequestTimeoutUs = 500'000;
@@ -150,7 +150,7 @@ void Receipts::end_turn(const TermLog* served) {
   }
 }
 
-// Returns nothing unless this node has established a term that has decided about the batch's.
+// Returns nothing unless this node has won an election that decided about the batch's term.
 std::optional<ReceiptResponse> Receipts::decided_response_to(const ReceiptRequest& request) const {
   const auto at = std::ranges::find_if(decided_, [&](const Decided& of) {
     return of.log.term() <= request.term && request.term < of.next;
@@ -178,14 +178,15 @@ std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pendi
   const Ballot& term = served->term();
   if (request.term < term) return ReceiptResponse{State::unknown};
   ReceiptResponse response{State::known};
-  // A holder of a read lease may still lack a turn that a majority has.
+  // A turn counts as committed only when the holders of read leases have it too.
   const uint64_t committed = std::min(served->committed(), first_pending_turn - 1);
   if (log_.term() == term) {
     if (log_.from() > request.since) return ReceiptResponse{State::unknown};
     const uint64_t turn = log_.find(request.sender, request.number, response.replies);
     if (turn > committed || turn >= undelivered) return std::nullopt;
   }
-  // These requests have changed nothing, but may have read the changes of any turn so far.
+  // Unsent receipts are of requests that changed nothing. These may have read uncommitted changes,
+  // so their replies wait until all turns have committed.
   const std::string_view unsent = sender_of(request.sender, term.round).records;
   if (ReceiptRecord::collect(unsent, request.number, response.replies) &&
       served->last() > committed) {

@@ -48,7 +48,7 @@ void ReplicaRecovery::begin_following(uint64_t last_turn, const storage::Rollbac
   if (is_new_term && standing.complete == standing.installed) closed_gaps_ = gaps_;
 }
 
-// The winner's state is what the term begins with.
+// The new leader needs no catch-up, because its state is by definition the term's initial state.
 void ReplicaRecovery::begin_leading(const storage::Rollback& rollback) {
   const storage::Standing& standing = parts_.standing();
   QUORATE_ASSERT(standing.installed.node == parts_.view().self_id());
@@ -74,8 +74,8 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
   parts_.shard.history().advance(parts_.id(), turn);
 }
 
-// While its term lasts, no other replica has a turn that the winner lacks, so it stays whole. A
-// winner that has lost power admits no repair before it has promised a later ballot.
+// After a repair, a follower may no longer have exactly a prefix of the turns. The leader does,
+// because no replica has a turn that it lacks (after a power loss it admits no repair in its term).
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);
@@ -121,8 +121,8 @@ void ReplicaRecovery::resume() {
   catch_up_.start();
 }
 
-// A page of a slot is sent only when the coordinator's tail in that slot has committed. So the pull
-// also brings the turns that this replica has acknowledged and forgotten.
+// The pull also restores turns that this replica acknowledged and then lost, because the leader
+// sends a slot only when its pending changes have committed.
 Async<Status> ReplicaRecovery::catch_up(Ballot term) {
   QUORATE_ASSERT(parts_.standing().installed == term && parts_.standing().promised == term);
   if (must_pull()) {

@@ -1,12 +1,10 @@
-// ReplicaRecovery tracks how this replica's state relates to the turns of its group, and brings it
-// back to the full state of the installed term (docs/internals/consensus.md, "Power loss").
+// ReplicaRecovery catches a replica up with its leader after an election, a missed turn or a power
+// loss (docs/internals/consensus.md, "Power loss"). Thread: the shard's.
 //
-// A replica that has installed a term pulls all slots from the coordinator, and is then *complete*.
-// A barrier follows, which is an empty turn that commits after the request. It proves that the term
-// is still the latest one, which ends a recovery. A replica that reaches the barrier without a
-// further gap or repair is *whole*. A gap or a repair makes it repeat those steps.
-//
-// Thread: the shard's.
+// The replica first pulls all slots from the leader, and is then *complete*: it has every change of
+// earlier terms. Next the leader commits a *barrier*, an empty turn which proves that its term is
+// the latest. A replica that reaches the barrier without a missed turn or a repair is *whole*: it
+// has exactly a prefix of the turns. Otherwise it repeats both steps.
 #pragma once
 
 #include <cstdint>
@@ -48,20 +46,19 @@ class ReplicaRecovery {
   ReplicaRecovery(const ElectionParts& parts, TailRepair& repair, RequestBarrier request_barrier)
       : parts_(parts), repair_(repair), request_barrier_(std::move(request_barrier)) {}
 
-  // Whether the replica may have forgotten something, and has installed no term since its start. It
-  // keeps its state unchanged meanwhile, because a rollback may need it.
+  // Whether the replica may have lost writes, and has installed no term since its start. It accepts
+  // no changes meanwhile, because a rollback may need exactly its present state.
   bool awaits_term() const;
   bool accepts_turns() const { return !sources_ && !awaits_term(); }
   bool admits(const object::NodeId& from, uint16_t slot) const;
-  // A candidate asks this replica to catch up with these voters. That holds until stop().
+  // Accepts repairs from these voters until stop(), because a candidate has asked for that.
   void admit(std::vector<object::NodeId> voters) { admitted_ = std::move(voters); }
 
   // ---- what changes the state
-  // The replica has installed a term, whose coordinator has had the turns up to `last_turn`.
+  // The replica has installed a term whose leader has sent the turns up to `last_turn`.
   void begin_following(uint64_t last_turn, const storage::Rollback& rollback, bool is_new_term);
-  // The replica has installed the term that it has won.
   void begin_leading(const storage::Rollback& rollback);
-  // Ends the quarantine of the replicas that `rollback` no longer names.
+  // Accepts repairs again from the replicas that `rollback` no longer names as quarantined.
   void lift_quarantines(const storage::Rollback& rollback);
   // REQUIRES: the turn is of the installed term.
   void note_turn(uint64_t turn, uint64_t previous);
@@ -72,7 +69,7 @@ class ReplicaRecovery {
   void note_damage() { has_installed_ = false; }
 
   // ---- catching up
-  // Begins to catch up with the winner of the installed term.
+  // Begins to catch up with the leader of the installed term.
   void follow(const Ballot& term);
   // Starts whatever step is missing. Call it from time to time, because a step may fail.
   void resume();
@@ -96,7 +93,7 @@ class ReplicaRecovery {
   std::optional<std::vector<object::NodeId>> sources_;
   std::vector<object::NodeId> admitted_;
   std::optional<Ballot> followed_;
-  // A replica that is not whole at its start may have a gap, too.
+  // These count the times that turns were missed, and how many of those a pull has made up for.
   uint64_t gaps_ = parts_.history().is_whole ? 0 : 1, closed_gaps_ = 0;
   uint64_t repairs_ = 0;
   std::optional<Barrier> barrier_;  // It has committed, but its turn has not arrived here.

@@ -18,7 +18,6 @@ object::Key key_of(const object::Change& change) {
           change.db};
 }
 
-// Returns an entry that names no key.
 std::string entry_of(uint8_t flag, uint16_t slot, std::string_view value) {
   std::string entry(1, static_cast<char>(flag));
   object::ByteWriter out(entry);
@@ -52,7 +51,8 @@ std::string tail_entries_if(std::string_view all, const auto& is_kept) {
   return kept;
 }
 
-// A loose change in one tail must not protect a strict change in another from being discarded.
+// Returns `entries` for merging with the `other` tail. A key that is only loose here and strict
+// there is left out, because the loose entry would keep the strict change from being discarded.
 std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
   return tail_entries_if(entries, [&](const TailEntry& entry) {
     const TailKeys::Name name = entry.key();
@@ -91,7 +91,7 @@ bool TailKeys::is_strict(const Name& name) const {
                                      : strict.contains(name) && !loose.contains(name);
 }
 
-// Keys of a database that is no longer configured end the decoding, but recovery refuses those.
+// Decoding could fail only for a database that is no longer configured, which recovery refuses.
 const TailKeys& Tail::keys() const {
   if (std::exchange(decoded_version_, state_.tail_version()) == state_.tail_version()) return keys_;
   keys_ = {};
@@ -197,7 +197,8 @@ void Tail::freeze() {
 
 // ---- a frozen tail
 
-// The keys may have committed changes of any term that this replica has taken part in.
+// The tail's term is raised to the installed one, because the keys may have committed changes of
+// that term, which whoever replaces them must have.
 void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
   const storage::Standing& standing = state_.standing();
@@ -253,7 +254,7 @@ void Tail::protect(const object::Change& change) {
     return;
   }
   if (!object::is_flush(change.kind)) return add(0, change, Durability::loose);
-  // A replaced key would bring back versions that the flush covers.
+  // A flush protects all keys that it covers, because replacing one would undo the flush for it.
   const std::set<TailKeys::Name> strict = keys().strict;
   for (const auto& [db, name, slot] : strict) {
     if (db == change.db && slot == change.slot) protect({.slot = slot, .db = db, .key = name});

@@ -1,13 +1,12 @@
-// Tail tracks the keys that have changes which are not known to be committed, and keeps those
-// changes from spreading (docs/internals/elections.md, "Tails").
+// Tail is Raft's uncommitted log suffix for a replica that keeps no log: the keys whose changes are
+// not known to be committed. It keeps those changes from spreading (docs/internals/elections.md).
 //
 // Invariant: every strict change outside the tail is committed. Anti-entropy and read repair may
 // therefore merge whatever a replica sends them, provided that it sends no key of its tail.
 //
-// The tail is *live* while its term goes on, so that its turns commit soon. Otherwise it is
-// *frozen*, and an election adopts or discards it. A key that it names as loose is not discarded.
-//
-// A tail also names the outcomes of distributed transactions, which are discarded with their turns.
+// The tail is *live* during its term. Afterwards it is *frozen*, until an election adopts it or
+// discards it by replacing its keys with another replica's. It is *torn* while that is half done.
+// Uncommitted outcomes of distributed transactions belong to it too.
 //
 //   keys = (flags u8, slot, database, name sized) …
 //
@@ -39,20 +38,19 @@ namespace quorate::coordinator {
 // acknowledged without one, and always merges.
 enum class Durability : uint8_t { strict, loose };
 
-// The decoded keys of a tail.
 struct TailKeys {
   using Name = repair::KeyName;
 
   // Adds encoded keys. Returns false if they are malformed, or not all of this shard.
   [[nodiscard]] bool add(std::string_view encoded, const storage::StoreShape& shape);
-  // Whether the key would be discarded.
+  // Whether the key has only strict changes, so that discarding the tail would replace it.
   bool is_strict(const Name& name) const;
 
   std::set<Name> strict, loose;
   object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones
   object::SlotSet flushed;             // with a strict flush
   std::set<storage::RecordId> outcomes;
-  bool has_discards = false;  // A merge of its keys would undo a part of another tail's turns.
+  bool has_discards = false;  // Some keys were replaced to discard another tail.
 };
 
 class Tail {
@@ -67,7 +65,6 @@ class Tail {
   bool empty() const { return state_.tail().empty(); }
   const TailKeys& keys() const;
   std::string encoded() const;
-  // Returns the keys of these slots.
   std::string encoded(const object::SlotSet& slots) const;
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
@@ -75,23 +72,23 @@ class Tail {
   // Whether the key has a strict change that can no longer commit in its term.
   bool is_stale(const object::Key& key) const;
   bool is_frozen() const { return !is_live_; }
-  // The number of times that a frozen tail has ended.
+  // Counts how often keys have left a frozen tail.
   uint64_t resolutions() const { return resolutions_; }
 
   // ---- a live tail
-  // Makes the tail live, as that of the term. REQUIRES: it is empty, or of that term and not torn.
+  // Makes the tail live in this term. REQUIRES: it is empty, or of that term and not torn.
   void follow(const storage::Ballot& term);
   void add(uint64_t turn, const object::Change& change, Durability durability);
   void add(uint64_t turn, const storage::RecordId& outcome);
   void add(uint64_t turn, std::string_view keys);
-  // The turns of the term up to this one are committed.
+  // Removes the keys of the term's turns up to this one, which have committed.
   void commit(const storage::Ballot& term, uint64_t turn);
   void freeze();
 
   // ---- a frozen tail
   // Adds keys that are about to be copied.
   void extend(std::string_view keys);
-  // The keys are about to change one by one, so no election may adopt them before resolve().
+  // Call it before the keys change one by one, so that no election adopts them until resolve().
   void tear();
   void note_discard();
   // Makes `keys` the whole tail, as turn 0 of the term.
@@ -99,10 +96,10 @@ class Tail {
   // Removes the keys of these slots, because another tail has them now or the slots are dropped.
   void remove(const object::SlotSet& slots);
   void remove(const std::set<TailKeys::Name>& names);
-  // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
+  // Lets the node fetch the tail's keys until the next freeze() or follow(). REQUIRES: that node
   // has added them to its own tail.
   void share_with(const object::NodeId& node) { shared_with_.push_back(node); }
-  // Lets the repairs of these nodes reach the keys, until the next freeze() or extend().
+  // Accepts repairs of the tail's keys from these nodes, until the next freeze() or extend().
   void allow_repairs(std::vector<object::NodeId> from) { repaired_by_ = std::move(from); }
 
   // ---- changes and requests of other nodes
@@ -110,8 +107,8 @@ class Tail {
   void protect(const object::Change& change);
   // Whether a repair must not be merged, because its key may be replaced afterwards.
   bool refuses_repair(const object::Change& change, const object::NodeId& from) const;
-  // Calls `done`, perhaps at once, when the present state of the key has committed or cannot be
-  // sent to the node. A key without a name stands for all keys of its slot.
+  // Calls `done`, perhaps at once, with whether the key may be sent to the node. It waits for the
+  // key's pending commit. A key without a name stands for all keys of its slot.
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
   // Does the same for all keys, and for a receiver outside the cluster.
   void when_committed(Shareable done);
@@ -127,7 +124,7 @@ class Tail {
   storage::ElectionState& state_;
   const storage::StoreShape shape_;
   bool is_live_ = false;
-  bool has_copies_ = false;  // It has keys of other tails, whose turns it does not know.
+  bool has_copies_ = false;  // It has keys from other tails, which commit() must not remove.
   std::vector<object::NodeId> shared_with_, repaired_by_;
   std::deque<Waiter> waiters_;  // only while the tail is live
   uint64_t resolutions_ = 0;

@@ -15,7 +15,7 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kAccessTimeoutUs = 10'000'000;
-// Each removal rewrites the tail, so a long one collects its replaced keys for longer.
+// Replaced keys leave the tail in batches, and less often if it is long and slow to rewrite.
 constexpr uint64_t kRemovalDelayUsPerKey = 10;
 
 }  // namespace
@@ -23,8 +23,8 @@ constexpr uint64_t kRemovalDelayUsPerKey = 10;
 Async<Status> TailRepair::run(Task task) {
   QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.standing().promised == task.ballot);
   TailKeys own = parts_.tail.keys(), adopted;
-  // If the copy is interrupted, its source will replace the keys. So that fetches their loose
-  // changes first.
+  // First let each source fetch this replica's loose changes of the adopted keys. If the copy is
+  // interrupted, the source's state will replace those keys, and the changes would be lost.
   for (const AdoptedTail& tail : task.adopted) {
     if (!adopted.add(tail.keys, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
     ShareRequest offer{task.ballot, adopted.slots, std::vector(1, parts_.view().self_id())};
@@ -33,7 +33,7 @@ Async<Status> TailRepair::run(Task task) {
     Status status = co_await request_access(tail.source, std::move(offer));
     if (!status) co_return status;
   }
-  // The keys are named before any source shares them, because other pulls may bring them too.
+  // Add the keys to this tail before a source shares them, because any pull may bring them.
   for (const AdoptedTail& tail : task.adopted) parts_.tail.extend(tail.keys);
   if (task.discards_from) parts_.tail.note_discard();
   if (parts_.tail.keys().has_discards && (task.discards_from || !adopted.slots.empty()))
@@ -54,7 +54,8 @@ Async<Status> TailRepair::run(Task task) {
   co_return co_await pull(slots, task.sources);
 }
 
-// A torn tail gets the keys when their slots are pulled.
+// Copies an adopted tail atomically if it can be staged. Otherwise this replica's tail is marked as
+// torn, and the keys arrive when run() pulls their slots.
 Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   parts_.tail.extend({});
   const uint64_t tail_version = parts_.state.tail_version();
@@ -66,7 +67,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   bool may_stage = keys.add(tail.keys, parts_.shape()) && keys.flushed.empty();
   std::vector<repair::KeyName> names;
   for (const TailKeys::Name& name : keys.strict) {
-    // Repair may change a key with a loose change at any time.
+    // A key with a loose change cannot be staged, because anti-entropy may change it at any time.
     may_stage = may_stage && !parts_.tail.keys().loose.contains(name);
     names.push_back(name);
   }
@@ -84,8 +85,8 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   co_return Status();
 }
 
-// The channel resumes this within the turn of the changes, so a failure tears the tail in their
-// journal batch. The tail has another version if a loose change has reached one of its keys.
+// Applies the staged keys, unless a loose change has altered the tail meanwhile. This resumes in
+// the same turn, so a failure marks the tail as torn in the same journal batch.
 Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
                                      uint64_t tail_version) {
   using Applied = repair::ReplicaAccess::Applied;
@@ -120,8 +121,8 @@ Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   co_return Status();
 }
 
-// The source first catches up with the others. If their tails prevent that, the slots are dropped
-// and pulled again. So is the slot of a flush, which names no keys.
+// Replaces this replica's uncommitted keys by the source's, once the source has caught up with the
+// other sources. If their tails prevent that, the whole slots are dropped and pulled again.
 Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const NodeId source = task.discards_from.value_or(NodeId());
   ShareRequest request{task.ballot, own.slots, task.sources};
@@ -134,7 +135,7 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
 }
 
 Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
-  // The source's keys may have turns that a rollback will undo.
+  // Mark the slots as repaired, because the source's keys may have turns that a rollback will undo.
   own.slots.for_each([this](uint16_t slot) { parts_.shard.history().mark_repaired(slot); });
   parts_.shard.groups.erase_records(own.outcomes);
   object::SlotSet dropped = own.flushed;
@@ -156,8 +157,8 @@ Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
   co_return status;
 }
 
-// A key may bring loose changes along. If it were replaced again after an interruption, their dots
-// would make them look removed. So it leaves the tail as soon as its replacement is final.
+// Each key leaves the tail as soon as its replacement is final. It may have brought loose changes
+// along, and a second replacement after an interruption would delete those.
 Async<Status> TailRepair::replace_keys(std::vector<repair::KeyName> keys, NodeId source,
                                        bool is_final) {
   const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;

@@ -1,10 +1,9 @@
-// TailRepair brings the keys of a frozen tail in line with the outcome of an election: it discards
-// this replica's changes, and copies those that were adopted (docs/internals/elections.md,
-// "Tails").
+// TailRepair carries out an election's decision about uncommitted changes: it replaces this
+// replica's discarded keys, and copies the adopted ones (docs/internals/elections.md, "Tails").
 //
-// A copy is staged, and takes effect in one journal batch, so the tail always has whole turns. The
-// tail is torn only while it is discarded, or while it copies a flush or too much to stage. A
-// repair that fails or is cancelled can be repeated. Thread: the shard's.
+// A copy is *staged*: it is read into memory and applied in one journal batch, so that no crash
+// leaves half a turn. Keys that are discarded or cannot be staged change one by one, and the tail
+// is marked as torn meanwhile. A failed or cancelled repair can be repeated. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -40,10 +39,9 @@ class TailRepair {
 
   // REQUIRES: the tail is frozen, and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
-  // Replaces these keys of the tail by those of the source, and drops the flushed slots. With
-  // `is_final`, no election can adopt them any more.
+  // Replaces these keys of the tail by the source's, and drops the flushed slots. `is_final` says
+  // that no election can adopt the discarded changes any more.
   runtime::Async<runtime::Status> replace(TailKeys own, object::NodeId source, bool is_final);
-  // Pulls each of the slots from all sources.
   runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources);
   // Takes the keys whose replacement is final out of the tail. Call it after cancelling run().
   void remove_replaced();
@@ -62,7 +60,7 @@ class TailRepair {
   const ElectionParts& parts_;
   Receipts& receipts_;
   uint64_t discarded_ = 0;
-  std::set<TailKeys::Name> replaced_;  // They are still in the tail.
+  std::set<TailKeys::Name> replaced_;  // replaced keys that await remove_replaced()
   std::unique_ptr<runtime::Timer> removal_timer_;
 };
 

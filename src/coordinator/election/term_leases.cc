@@ -23,10 +23,10 @@ TermLeases::TermLeases(const ShardElectionParts& parts) : parts_(parts) {
   parts.repair.calls.serve<Request>(std::bind_front(&TermLeases::serve, this));
 }
 
-// ---- at the coordinator
+// ---- at the leader
 
-// Any node may acknowledge a loose write without a term, so all of them must be bound then. This
-// uses the configured N, because a node that has just joined may not be known here yet.
+// Returns how many other voters must grant a lease: N - W, or all if W is no majority, because then
+// any of them could acknowledge a write. It uses the configured N, as the view may lag.
 unsigned TermLeases::grants_needed() const {
   const cluster::ClusterView& view = *parts_.view;
   const unsigned others = view.quorum().replicas - 1;
@@ -85,7 +85,8 @@ void TermLeases::request(const object::NodeId& voter, std::vector<Entry> entries
       if (response->elements[i]) {
         note_grant(group, voter, requested_us);
       } else {
-        group.confirm_term_with(voter);  // Without writes, nothing else shows that it was deposed.
+        // An idle leader learns only from this that it has been deposed.
+        group.confirm_term_with(voter);
       }
     }
   };
@@ -104,7 +105,7 @@ void TermLeases::note_grant(Group& group, const object::NodeId& voter,
   update(group);
 }
 
-// This node's own grant is the latest one, and the lease ends with the oldest that it needs.
+// Computes when the lease ends, from the oldest grant that it needs. Index 0 is this node's own.
 void TermLeases::update(Group& group) const {
   GroupLease& lease = group.lease();
   boost::container::small_vector<uint64_t, 8> grants(lease.requested_us.begin(),
@@ -117,7 +118,7 @@ void TermLeases::update(Group& group) const {
 
 // ---- at a voter
 
-// A replica whose view names another node renews nothing, so that it can soon vote for that node.
+// A replica whose view names another leader grants nothing, so that it can soon vote for that one.
 bool TermLeases::grant(Group& group, const object::NodeId& to) const {
   const storage::Standing& standing = group.standing();
   if (!group.is_current() || !standing.is_active || standing.promised.node != to ||

@@ -1,9 +1,8 @@
-// TermLeases requests and grants the leases of a shard's terms (docs/internals/leases.md,
-// "Coordinator leases"). They correspond to leader leases in Raft.
+// TermLeases requests and grants leader leases, as in Raft (docs/internals/leases.md).
 //
 // For kLeaseUs after a grant, a voter votes for no other node and orders no write of the group.
 // While enough voters have granted a lease, no other node can have a write acknowledged, so the
-// coordinator reads its settled slots without a quorum.
+// leader reads locally.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -22,7 +21,7 @@ class Group;
 
 // Both sides of the lease of one group.
 struct GroupLease {
-  // For each voter, when the last request of the served term that it has granted was sent.
+  // For each voter, when the leader sent the last request that this voter has granted.
   std::vector<uint64_t> requested_us;
   uint64_t held_until_us = 0;
   Ballot granted_to;
@@ -40,17 +39,16 @@ struct GroupLease {
 
 class TermLeases {
  public:
-  // A new coordinator must wait for a lease to end, so a lease is no longer than the time that it
-  // takes to detect a dead coordinator.
+  // A failover has to wait for the lease to end, so this is no longer than failure detection takes.
   static constexpr uint64_t kLeaseUs = 400'000;
 
   // Serves PeerService::term_lease from now on. REQUIRES: the parts outlive it.
   explicit TermLeases(const ShardElectionParts& parts);
 
-  // ---- at the coordinator
+  // ---- at the leader
   // REQUIRES: the groups have the new view.
   void follow_view();
-  // Has end_turn() renew the leases of the served terms, and release those of ended ones.
+  // Makes end_turn() renew the leases of this node's terms, and release those of ended terms.
   void renew_soon() { is_due_ = true; }
   void end_turn() {
     if (is_due_) renew();
@@ -61,7 +59,7 @@ class TermLeases {
   static bool holds(const Group& group, uint64_t now_us);
 
   // ---- at a voter
-  // Grants a lease to the node if this replica follows it. Returns whether it has.
+  // Grants a lease to the node if this replica follows it, and returns whether it has.
   bool grant(Group& group, const object::NodeId& to) const;
 
  private:

@@ -1,6 +1,6 @@
-// TermLog is the coordinator's record of the turns of one term. A turn is committed once a majority
-// of the voters has it, and no election can discard it then. WriteQuorumTracker decides about
-// replies, which may need more copies.
+// TermLog is the leader's commit index and match indexes for one term. A turn (Raft's log entry) is
+// committed once a majority of the voters has it, and no election can discard it then.
+// WriteQuorumTracker decides about replies, which may need more copies.
 //
 // The class does no I/O. Turns have the numbers of WriteQuorumTracker. Thread: the shard's.
 #pragma once
@@ -15,7 +15,8 @@
 
 namespace quorate::coordinator {
 
-// Whether a follower cannot tell by its own copy that a turn is committed.
+// Whether followers must track uncommitted changes. With up to three voters they need not, because
+// a follower and the leader are already a majority.
 inline bool followers_have_tails(const storage::GroupDefinition& group) {
   return group.voters.size() > 3;
 }
@@ -38,7 +39,7 @@ class TermLog {
   // The term's last turn, or 0 if it has none yet.
   uint64_t last() const { return last_; }
   bool has_uncommitted() const { return committed_ < last_; }
-  // Whether the last turn is uncommitted and has no strict change.
+  // Whether the last turn is uncommitted, and has only loose changes, which need no majority.
   bool has_uncommitted_loose_turn() const {
     return has_uncommitted() && (strict_.empty() || strict_.back() != last_);
   }
@@ -65,8 +66,8 @@ class TermLog {
     while (!strict_.empty() && strict_.front() <= turn) strict_.pop_front();
   }
 
-  // Whether a turn is uncommitted although its replies no longer wait. A turn without strict
-  // changes counts only if it was opened before `opened_before_us`.
+  // Whether a turn has timed out, so that it is uncommitted but before `first_pending_turn`. A turn
+  // with only loose changes must also be older than `opened_before_us`.
   bool has_failed(uint64_t first_pending_turn, uint64_t opened_before_us) const {
     if (uncommitted_.empty() || uncommitted_.front().first >= first_pending_turn) return false;
     return (!strict_.empty() && strict_.front() < first_pending_turn) ||

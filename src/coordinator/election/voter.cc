@@ -48,7 +48,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
   return vote;
 }
 
-// A group that is not active continues the ballots of those that had its slots.
+// A group that has promised nothing yet continues the ballots of the groups that it replaces.
 Ballot Voter::promised() const {
   if (standing().is_active) return standing().promised;
   return parts_.shard.groups.promised_in(parts_.slots());
@@ -119,7 +119,7 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(standing().promised, turn);
 }
 
-// Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
+// A turn's higher ballot is promised without a vote, because only an elected leader sends turns.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
   const bool is_promised = standing().is_active && header.ballot == standing().promised;
@@ -145,7 +145,8 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 void Voter::accept(const TurnHeader& header) {
   QUORATE_ASSERT(recovery_.accepts_turns());
   if (standing().is_active && header.ballot == standing().promised && header.turn > position_) {
-    // A tail that names no key would hold up the feeds of a cluster that has lost its majority.
+    // With W <= N/2, keep turns without keys out of the tail. They would hold up the change feeds
+    // while the cluster has no majority.
     const bool has_keys =
         header.keys && (!header.keys->empty() || parts_.view().has_strict_writes());
     if (has_keys) parts_.tail.add(header.turn, *header.keys);
@@ -156,7 +157,8 @@ void Voter::accept(const TurnHeader& header) {
   receipts_.accept(header);
 }
 
-// The winner may replace this replica's keys, so it must have fetched all their loose changes.
+// Refuses a loose change during an election, or of a key with an uncommitted strict change. The new
+// leader may not have fetched it, and could then lose it by replacing the key.
 bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
   const Ballot& ballot = standing().promised;
   const bool is_electing = ballot != standing().installed && ballot.node != from &&
@@ -179,7 +181,8 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
-  if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
+  // An established term's tail is committed, and needs no copy.
+  if (committed_) request.tail.clear();
   if (standing().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     waiting_.push_back(reply);
     if (installation_.is_running()) return;
@@ -200,8 +203,8 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
           request.rollback.ballot != parts_.history().rollback.ballot);
 }
 
-// Only a complete replica can replace the tail of an absent voter. So the majority that establishes
-// a term catches up first, in case the winner loses its disk.
+// A voter catches up before it installs a proposed term, so that a majority has every committed
+// change. Then an absent voter's tail can still be replaced if the leader loses its disk.
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term;
   const bool catches_up = !committed_ && standing().installed != ballot;
@@ -219,7 +222,7 @@ Async<Status> Voter::run_installation(InstallRequest request) {
   co_return Status();
 }
 
-// Makes this replica's state the one that the term begins with.
+// Discards, copies and pulls what is needed for this replica to have the new term's initial state.
 Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   const Ballot ballot = request.term;
   const bool drops_slots = must_drop_slots(request);
@@ -247,14 +250,14 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
     status = co_await catch_up(ballot.node);
   }
   if (!status) co_return status;
-  // With the winner's copy, this one may already make a majority. Otherwise another election may
-  // still adopt what this one has discarded, so those keys stay in the tail.
+  // Empty the tail if the term is established, which this replica and the leader may achieve alone.
+  // Otherwise the keys stay in it, because a rival election may still adopt the discarded changes.
   const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
   parts_.tail.resolve(ballot, is_committed ? std::string() : parts_.tail.encoded());
   co_return status;
 }
 
-// If other voters establish the term, this one installs it at once, and goes on pulling meanwhile.
+// Pulls all slots from the new leader. The wait ends early if other voters establish the term.
 Async<Status> Voter::catch_up(object::NodeId winner) {
   runtime::Future<Status> pulled(parts_.loop());
   end_catch_up_ = pulled.setter();

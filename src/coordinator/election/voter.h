@@ -4,8 +4,7 @@
 //
 // Invariants:
 // - The promised ballot only grows, and a promise is synced before the candidate learns of it.
-// - The installation of a term is synced before its winner learns of it, or gets an
-// acknowledgement.
+// - An installed term is synced before its leader learns of it or gets an acknowledgement.
 // - A turn is accepted only under the promised ballot, after all uncommitted turns before it, and
 //   while the tail has nothing of another term. A turn that has committed needs no ballot.
 //
@@ -38,7 +37,7 @@ class Voter {
   Voter(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& recovery,
         Divergence& divergence, Receipts& receipts, std::function<void()> on_promise);
 
-  // This replica has all turns of the promised term up to this one, or they are committed.
+  // The last turn of the promised term that this replica has accepted or knows to be committed.
   uint64_t position() const { return position_; }
   uint64_t last_turn_us() const { return last_turn_us_; }
   Receipts& receipts() { return receipts_; }
@@ -52,14 +51,13 @@ class Voter {
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
   bool accepts_loose_change(const object::Change& change, const object::NodeId& from) const;
-  // The candidate of the promised ballot has asked for this replica's keys, so it adopts them.
+  // Notes that the promised candidate fetches this replica's keys, so this tail is adopted.
   void note_source() { is_source_ = true; }
   bool is_source() const { return is_source_; }
-  bool is_installing() const { return installation_.is_running(); }
-  // Ends the installation of a term and the catch-up that follows it.
+  // Cancels the installation of a term and the catch-up that follows it.
   void stop();
-  // After damage, the replica takes part in nothing until it has asked all other voters for their
-  // promises. One of them has promised every ballot that it may have forgotten.
+  // A damaged replica may have forgotten its promises. It takes part in nothing until it has asked
+  // all other voters for theirs, which include every ballot that can have won.
   bool may_have_forgotten_promises() const;
   void relearn_promises();
   // The replica has turned out to be damaged while it runs.
@@ -86,18 +84,18 @@ class Voter {
   Receipts& receipts_;
   const std::function<void()> on_promise_;
   uint64_t position_ = 0, last_turn_us_ = 0;
-  std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
+  std::optional<uint64_t> committed_;  // the commit index of the promised term, if known
   runtime::Async<runtime::Status> installation_, poll_;
   std::function<void(runtime::Status)> end_catch_up_;  // It ends the wait of catch_up().
   bool is_source_ = false, has_polled_ = false;
-  // A replica that may have forgotten intents has refused an installation, so the next one has
-  // them.
+  // Whether this replica has failed an InstallRequest on purpose. It does so once after it may have
+  // lost writes, because the leader then sends its transaction records again.
   bool has_requested_records_ = false;
   std::vector<cluster::Responder<Installation>> waiting_;  // for the end of the installation
 };
 
-// Returns another voter's response to a request without a ballot, which binds it to nothing.
-// REQUIRES: the parts outlive the coroutine.
+// Asks another voter for its hard state by a pre-vote, which binds it to nothing. REQUIRES: the
+// parts outlive the coroutine.
 runtime::Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts,
                                                      object::NodeId voter, uint64_t timeout_us);
 

@@ -16,7 +16,7 @@ bool same_replicas(const ClusterView& now, const ClusterView& before, uint16_t s
   });
 }
 
-// Returns, for each place in `now`, whether the member is new or its health has changed.
+// Returns, for each member of `now`, whether it is new or its health has changed.
 std::vector<bool> members_in_doubt(const ClusterView& now, const ClusterView& before) {
   std::vector<bool> doubtful(now.members().size());
   for (size_t place = 0; place < doubtful.size(); ++place) {
@@ -39,7 +39,7 @@ SettledSlots::SettledSlots(Parts parts, unsigned shard, unsigned shards)
 
 void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
-  if (view_->alone()) return;  // a node that joins later changes the ring
+  if (view_->alone()) return;
   retry_now();
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
   const auto kept = [&](uint16_t slot) {
@@ -52,10 +52,10 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   if (before != nullptr) own.add(before->self_coordinated());
   own.for_each_of_shard(shard_, shards_, [&](uint16_t slot) {
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
-    if (!kept(slot)) since_us_[slot] = 0;  // restart the wait: others are just learning the ring
+    if (!kept(slot)) since_us_[slot] = 0;  // Commands wait afresh for the new leader.
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
   });
-  // Wake the commands that wait for slots which another node coordinates now.
+  // Wake the commands that wait for slots which now have another leader.
   if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
 
@@ -172,7 +172,7 @@ void SettledSlots::retry() {
 
 // ---- waiting commands
 
-// Whether this node coordinates the slot, and it was unsettled less than kWaitUs ago.
+// Whether this node leads the slot, and the slot became unsettled less than kWaitUs ago.
 bool SettledSlots::is_fresh(uint16_t slot) const {
   return view_ != nullptr && view_->self_coordinates(slot) && now_us() < since_us_[slot] + kWaitUs;
 }

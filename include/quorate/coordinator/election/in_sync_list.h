@@ -1,9 +1,9 @@
-// InSyncList says whose acknowledgements this shard counts, like Kafka's list of in-sync replicas
-// (docs/internals/consensus.md, "Rollbacks"). Every member is on the list unless it has died. The
-// shard's votes name the others, so that an election need not wait for them.
+// InSyncList is Kafka's list of in-sync replicas: the members whose acknowledgements this shard
+// counts. A dead member is removed from it, so that an election after a power loss need not wait
+// for that member (docs/internals/consensus.md, "Rollbacks").
 //
-// Invariant: if the journal has the record that takes a member off the list, it has every turn that
-// this member has acknowledged. Thread: the shard's.
+// Invariant: a journal that has the removal of a member also has every turn (Raft's log entry) that
+// the member acknowledged. Thread: the shard's.
 #pragma once
 
 #include <map>
@@ -15,12 +15,12 @@ namespace quorate::coordinator {
 
 class InSyncList {
  public:
-  // REQUIRES: the coordinator outlives it.
+  // REQUIRES: the argument outlives it.
   explicit InSyncList(ShardCoordinator& coordinator) : coordinator_(coordinator) {}
 
   void remove(const object::NodeId& member);
-  // Whether the member's acknowledgement counts. If not, the member is put back on the list, and a
-  // later one counts once that is synced.
+  // Whether the member's acknowledgement counts. A removed member is put back on the list, and its
+  // acknowledgements count again once the list is synced.
   bool admit(const object::NodeId& member);
 
  private:

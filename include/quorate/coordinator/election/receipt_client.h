@@ -1,10 +1,7 @@
-// ReceiptClient is the side of receipts at a client's node (receipts.h). It numbers the batches
-// that the shard forwards to the elected coordinator of a group. If a batch gets no response, it
-// asks that coordinator, or its successors, which of the requests have taken effect.
-//
-// A voter usually knows the group's term from its promise. Otherwise the node asks the coordinator.
-//
-// Thread: the shard's.
+// ReceiptClient lets a client's node retry forwarded requests without running them twice
+// (receipts.h). It numbers each batch that it forwards to a leader. If a batch gets no response, it
+// asks the present leader which of its requests have taken effect. Each batch names the leader's
+// term, which a node that is no voter has to ask for. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +22,7 @@ struct ShardElectionParts;
 
 class ReceiptClient {
  public:
-  // A claim of open() has so many numbers, from that of its ID on.
+  // Each open() reserves this many batch numbers, beginning with `id.number`.
   static constexpr uint64_t kNumbersPerClaim = 256;
 
   struct Claim {
@@ -39,46 +36,46 @@ class ReceiptClient {
   // REQUIRES: the parts outlive it.
   explicit ReceiptClient(const ShardElectionParts& parts) : parts_(parts) {}
 
-  // Returns nothing unless the node is known to have the group's latest ballot. Otherwise close()
-  // or recover() must follow.
+  // Reserves numbers for batches to this leader, or returns nothing if its term is unknown. The
+  // caller must pass the claim to close() or recover().
   std::optional<Claim> open(uint64_t group, const object::NodeId& coordinator);
-  // Like open(), for a request that may wait for long. It has a sender ID to itself, so that the
-  // receipts of other batches can be dropped meanwhile.
+  // Like open(), for a blocking command. The claim gets its own sender ID, because an open claim
+  // makes the replicas keep all later receipts of its sender.
   std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& coordinator);
-  // Whether open() has returned nothing only because it lacks a ballot that should be known soon.
+  // Whether open() failed only because the leader's term is not known yet, so that waiting helps.
   bool expects_term(uint64_t group) const;
-  // Calls `done` when the coordinator has responded, or has failed to.
+  // Calls `done` when the leader has responded, or has failed to.
   void ask_for_term(uint64_t group, const object::NodeId& coordinator,
                     std::move_only_function<void()> done);
-  // Returns a claim on one of the numbers of an open claim. Both must be closed or recovered.
+  // Returns a claim for one number of the reserved range. Both claims must be closed or recovered.
   Claim split(Claim claim, uint64_t offset);
-  // The batch has its response, or was not sent.
+  // Releases the claim, because its batch has a response or was never sent.
   void close(const Claim& claim);
-  // The coordinator has another ballot than the claim's.
+  // Stops using the claim's term, because the leader has refused it.
   void distrust(const Claim& claim) { senders_.at(claim.id.group).distrusted = claim.term; }
-  // The requests that `done` gets no reply for have had no effect, and never will.
+  // Fetches the recorded replies of a batch that got no response. A request without a recorded
+  // reply has not run and never will, so it is safe to send again.
   void recover(const Claim& claim, Recovered done);
 
  private:
-  // The state for one group.
   struct Sender {
     uint64_t id = 0;
     uint64_t first_open = kNumbersPerClaim;
-    std::deque<uint16_t> open =
-        {};  // counts the claims on each range of numbers from first_open on
-    std::vector<ReceiptId> reusable = {};  // those of lasting claims that are closed
+    // The number of open claims in each reserved range, from `first_open` on.
+    std::deque<uint16_t> open = {};
+    std::vector<ReceiptId> reusable = {};  // the sender IDs that open_lasting() may use again
     storage::Ballot term = {}, distrusted = {};
-    uint64_t position = 0;  // All turns of the term up to this one have been opened.
+    uint64_t position = 0;  // The leader is known to have sent the turns up to this one.
     uint64_t asked_us = 0;  // when this node has last asked for the term
     std::optional<uint64_t> unknown_since_us = {};  // since when batches have lacked the term
-    std::vector<object::NodeId> voters = {};        // They keep its receipts when the group closes.
+    std::vector<object::NodeId> voters = {};        // They are asked even after the group is gone.
   };
 
-  // Returns whether the sender has a term of the coordinator.
+  // Refreshes `sender.term`, and returns whether it is a term of this leader.
   bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
   bool has_majority(uint64_t group) const;
   runtime::Async<void> run_recovery(Claim claim, Recovered done);
-  // Returns the healthy voters, beginning with the coordinator, or none if they cannot elect one.
+  // Returns the healthy voters, beginning with the leader, or none if they cannot elect one.
   std::vector<object::NodeId> voters_to_ask(uint64_t group) const;
   runtime::Async<ReceiptResponse> ask_for_receipt(Claim claim, object::NodeId voter);
 

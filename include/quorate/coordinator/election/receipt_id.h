@@ -15,7 +15,7 @@ struct ReceiptId {
   uint64_t sender = 0;      // random for each start of the sending shard; 0 if there is no receipt
   uint64_t number = 0;      // ascending for each sender
   uint64_t first_open = 0;  // The sender needs no receipt with a lower number any more.
-  uint64_t round = 0;       // that of the only term in which the batch may run
+  uint64_t round = 0;       // The batch may run only in the term with this round.
   uint64_t group = 0;       // the ID of the group that has all keys of the batch
 
   void encode(auto& out) const {

@@ -1,6 +1,6 @@
-// ReceiptLog has the receipts that came with the turns of one term, until their senders no longer
-// need them (docs/internals/elections.md, "Receipts"). A receipt is the reply to one request of a
-// forwarded batch. The log is only in memory, and decodes a receipt only when it is asked for.
+// ReceiptLog holds the receipts of one term in memory, until their senders no longer need them. A
+// receipt is the recorded reply to a forwarded request, and is replicated with the turn (Raft's log
+// entry) that has the request's changes (docs/internals/elections.md, "Receipts").
 //
 //   sections = (sender fixed64, first open varint, last number varint, records sized) …
 //   records  = (number varint, index in the batch varint, reply sized) …
@@ -22,8 +22,8 @@
 
 namespace quorate::coordinator {
 
-// The replies to those requests of a batch that have run, which are its first ones. A reply that
-// was too long to be recorded is empty.
+// The replies to the requests of a batch that have run, which are always a prefix of the batch. A
+// reply that was too long to be recorded is empty.
 using RecordedReplies = std::vector<std::string>;
 
 struct ReceiptRecord {
@@ -57,13 +57,14 @@ class ReceiptLog {
   // The log has the receipts of all turns after from(), up to and including to().
   uint64_t from() const { return from_; }
   uint64_t to() const { return to_; }
-  // An earlier incarnation of the replica may have accepted the turns up to this one.
+  // Before its last restart, the replica may have accepted turns up to this one. It has lost their
+  // receipts. UINT64_MAX means that no bound is known.
   uint64_t forgotten_until() const { return forgotten_until_; }
   void limit_forgotten(uint64_t turn);
 
   // `previous` is the term's turn before this one, or 0. A turn that comes late is ignored.
   void append(uint64_t turn, uint64_t previous, std::string_view sections);
-  // Takes the turns before from() that another replica's log of the term has, if no gap remains.
+  // Extends this log backwards from another replica's log of the same term, if no gap remains.
   void prepend(const ReceiptLog& earlier);
   // Appends the batch's replies, and returns the last turn that has one, or 0.
   uint64_t find(uint64_t sender, uint64_t number, RecordedReplies& replies) const;

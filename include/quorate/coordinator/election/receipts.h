@@ -1,9 +1,9 @@
-// Receipts lets another node find out which requests of its batch have taken effect, so that it can
-// send the others again (docs/internals/elections.md, "Receipts").
+// Receipts deduplicates forwarded requests across a failover. It tells the forwarding node which
+// requests of a batch have taken effect, so that the node sends only the others again.
 //
-// The coordinator records the replies of such a batch, and sends them to the replicas with the turn
-// that has its changes. The winner of the next election takes the ReceiptLog that ends with the
-// last turn that it adopts, and answers from it even after its own term has ended.
+// The leader records each reply as a *receipt*, and replicates it with the turn (Raft's log entry)
+// that has the request's changes. The next leader takes over the receipts of exactly the turns that
+// it keeps, and responds from them (docs/internals/elections.md, "Receipts").
 //
 // Invariant: a batch runs only in the term that its ReceiptId names, and not after its sender has
 // asked for its receipt. So the response to that request is final. Thread: the shard's.
@@ -44,49 +44,49 @@ class Receipts {
   Receipts& operator=(const Receipts&) = delete;
 
   // ---- for the requests of a batch
-  // Whether the batch names the ballot under which this node coordinates, or is about to.
+  // Whether the batch names the term in which this node is the leader, or is about to be.
   bool is_of_term(const ReceiptId& id) const;
   bool may_run(const ReceiptId& id);
   // REQUIRES: the request has run in this turn, and all before it in the batch were recorded.
   void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
 
   // ---- for Group and Voter
-  // Notes that this replica has forgotten the turns of the ballot that it had promised when it
-  // started. Only the first call counts. REQUIRES: recovery has ended, and nothing new is promised.
+  // Notes that a restart has lost the receipts of the last promised term. Only the first call
+  // counts. REQUIRES: recovery has ended, and no ballot was promised since the start.
   void begin();
-  // Adds the receipts since the previous turn to the header, which views them until the next call.
+  // Adds the receipts since the previous turn to the header. They are valid until the next call.
   void attach(TurnHeader& header, bool is_strict);
-  // This replica has accepted the turn.
+  // Stores the receipts of a turn that this replica has accepted.
   void accept(const TurnHeader& header);
-  // This replica has copied turns of the term without their receipts.
+  // Notes that this replica has copied changes of the term without their receipts.
   void forget(const storage::Ballot& term) { log_ = ReceiptLog(term, UINT64_MAX); }
-  // This node has won an election. Until it opens a turn, its votes say what it has adopted.
+  // Stores the receipts that this node has taken over as a new leader. Its votes pass them on until
+  // it sends a turn of its own.
   void adopt(const std::optional<ReceiptLog>& log) {
     log_ = log.value_or(ReceiptLog(log_.term(), UINT64_MAX));
   }
-  // The coordinator of the term has opened no turn after this one before this node started.
+  // Notes the leader's last turn, which bounds the turns whose receipts a restart may have lost.
   void note_last_turn(const storage::Ballot& term, uint64_t turn);
   const ReceiptLog& log() const { return log_; }
-  // This node has established a term, and the turns of `log` are all that is kept of an earlier
-  // one.
+  // Keeps the receipts of an earlier term, whose fate this node's election has decided for good.
   void keep_decided(ReceiptLog log);
   void serve(const object::NodeId& from, const ReceiptRequest& request,
              cluster::Responder<ReceiptResponse> reply);
-  // Responds to the requests that can be answered. `served` is null unless this node serves a term.
-  // REQUIRES: the turn's changes were sent.
+  // Responds to the waiting requests whose outcome is known by now. `served` is null unless this
+  // node is the leader. REQUIRES: the turn's changes were sent.
   void end_turn(const TermLog* served);
 
  private:
-  // What the coordinator knows of one sender in the current term.
+  // What the leader knows of one sender in the current term.
   struct Sender {
     uint64_t first_open = 0;
-    std::set<uint64_t> withdrawn = {};  // The sender has asked for these receipts.
+    std::set<uint64_t> withdrawn = {};  // These batches may no longer run.
     std::string records = {};           // not sent yet
     uint64_t last_number = 0;           // the highest in `records`
     size_t prune_at_bytes = 0;
   };
-  // The final log of a term that has ended. Later ballots below `next` have no kept turn, unless
-  // they have a log.
+  // The final receipts of a term that has ended. Nothing took effect in the terms between it and
+  // `next`, except in those that have a Decided of their own.
   struct Decided {
     ReceiptLog log;
     storage::Ballot next;

@@ -1,7 +1,6 @@
-// Terms is what the commands of a shard see of its elections: the terms that this node serves, and
-// the records and receipts that it replicates in them (docs/internals/elections.md).
-//
-// Thread: the shard's.
+// Terms is the interface of consensus for a shard's commands. It says in which terms this node is
+// the leader, adds records to the current turn (Raft's log entry), and waits for commits
+// (docs/internals/elections.md). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +18,7 @@ namespace quorate::coordinator {
 class ReceiptClient;
 class Receipts;
 
-// Names a term of this node.
+// Names a term in which this node is or was the leader.
 struct TermId {
   uint64_t group = 0, round = 0;
 
@@ -32,11 +31,11 @@ struct ElectionStats {
   uint64_t discarded_keys = 0;    // keys whose uncommitted changes were discarded
   uint64_t recovering_slots = 0;  // slots in which this replica may lack what it has acknowledged
   uint64_t waiting_slots = 0;     // slots whose election waits for an absent replica
-  uint64_t rollbacks = 0;         // elections of this node that have given up unsynced turns
-  uint64_t replaced_slots = 0;    // slots that had such turns here, or that damage made unreliable
+  uint64_t rollbacks = 0;         // elections of this node that undid writes after a power cut
+  uint64_t replaced_slots = 0;    // slots that were fetched again after a rollback or damage
 };
 
-// Follows the terms of this node, and adds the messages of commands to their turns.
+// A TermObserver follows the terms that this node leads, and adds pub/sub messages to their turns.
 class TermObserver {
  public:
   struct Established {
@@ -46,12 +45,14 @@ class TermObserver {
   };
 
   virtual ~TermObserver() = default;
-  // The logs have all turns that are kept of the previous terms, as far as those are known.
+  // This node has become the leader. `adopted` has the receipts of the turns that it has kept from
+  // earlier terms, as far as they are known.
   virtual void on_established(Established term, std::span<const ReceiptLog> adopted) = 0;
-  // It may append to the sections of ReceiptLog that travel with the turn.
+  // A turn is about to be sent. The observer may append to `sections` (see receipt_log.h).
   virtual void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) = 0;
   virtual void on_ended() = 0;
-  // No receipt of this turn or a later one is given to the node yet. 0 stands for all.
+  // Returns the first turn whose messages are not delivered yet. The node gets no receipt of that
+  // turn or a later one, so 0 withholds all receipts.
   virtual uint64_t first_undelivered_turn(uint64_t group, const object::NodeId& node) const = 0;
 };
 
@@ -59,7 +60,7 @@ class Terms {
  public:
   virtual ~Terms() = default;
 
-  // Returns the term in which this node coordinates the slot, if it does.
+  // Returns the term in which this node leads the slot, if it does.
   virtual std::optional<TermId> term_of(uint16_t slot) const = 0;
   virtual bool serves(const TermId& term) const = 0;
   // Returns a number that changes whenever this node has promised a ballot in any group.
@@ -71,21 +72,21 @@ class Terms {
   // REQUIRES: it is called before the first election, and `observer` outlives the last turn.
   virtual void set_observer(TermObserver& observer) = 0;
 
-  // These two add to the present turn of the slot's term. REQUIRES: term_of() returns one.
-  // Stores an intent or an outcome. An election may discard an outcome along with its turn.
+  // Replicates an intent or an outcome of two-phase commit with the current turn. An election may
+  // discard an outcome along with its turn. REQUIRES: this node leads the slot.
   virtual void write(const storage::RecordId& id, std::string_view record) = 0;
-  // Makes the term send a turn. Its commit proves that no later term has begun.
+  // Sends a turn even without changes. Its commit proves that no later term has begun. REQUIRES:
+  // this node leads the slot.
   virtual void confirm(uint16_t slot) = 0;
-  // Erases the record here. If this node coordinates its slot, the other replicas follow soon.
+  // Erases the record here. If this node leads its slot, the erasure is replicated soon.
   virtual void erase(const storage::RecordId& id) = 0;
   // Calls `done`, perhaps at once. It gets true when all turns of the term so far have committed,
-  // and all holders of read leases have them. False means that an election may yet decide either
-  // way.
+  // and all holders of read leases have them. With false, their fate is still open.
   using Committed = std::move_only_function<void(bool)>;
   virtual void when_committed(const TermId& term, Committed done) = 0;
   // Does the same for all present changes of the shard, without waiting for holders.
   virtual void when_all_committed(Committed done) = 0;
-  // Whether the shard has uncommitted changes, and whether some of them need an election.
+  // Whether the shard has uncommitted changes, and whether some are of a term that has ended.
   virtual bool has_tail() const = 0;
   virtual bool has_frozen_tail() const = 0;
 

@@ -1,10 +1,10 @@
-// SettledSlots tracks the slots that this node coordinates and of which it has every acknowledged
-// change. A command changes a key in such a slot without a quorum read (docs/internals/leases.md,
-// "Settled slots"). This is local knowledge, and gives the node no authority.
+// SettledSlots tracks the slots in which this node, as their leader, has every acknowledged change.
+// A write to such a slot needs no quorum read first (docs/internals/leases.md, "Settled slots").
+// This is local knowledge, and gives the node no authority.
 //
-// A slot is *claimed* once this node may order its writes, which usually means that it serves the
-// term of the slot's group. It is *settled* once this node has pulled it from the other healthy
-// replicas since then. Any sign that another node may have changed the slot undoes both.
+// A slot is *claimed* once this node may order its writes, which usually means that it is the
+// elected leader of the slot's group. It is *settled* once this node has pulled it from the other
+// healthy replicas since then. Any sign that another node may have changed the slot undoes both.
 //
 // Invariant: slots become claimed and settled only between turns. Thread: the shard's.
 #pragma once
@@ -27,7 +27,7 @@ namespace quorate::coordinator {
 class SettledSlots {
  public:
   // How long commands wait for a slot, counted from when it was unsettled. Other nodes take up to a
-  // second to learn that a node has come back and considers itself the coordinator.
+  // second to learn that a node has come back and considers itself the leader.
   static constexpr uint64_t kWaitUs = 1'000'000;
 
   using Done = std::move_only_function<void(runtime::Status)>;
@@ -35,11 +35,11 @@ class SettledSlots {
     runtime::Loop& loop;
     // Whether this node may order the slot's writes. It is asked again until it may.
     std::function<bool(uint16_t slot)> claim;
-    // Pulls a slot from as many other replicas as settling requires.
+    // Fetches the slot's missing changes from the other replicas.
     std::function<void(uint16_t slot, Done done)> settle;
   };
   struct Statistics {
-    uint64_t failed = 0;  // failed attempts
+    uint64_t failed = 0;
     uint64_t doubts = 0;
   };
 
@@ -54,7 +54,7 @@ class SettledSlots {
   void doubt(const object::NodeId& node);
   // Unsettles the slots, because any node may have changed any of them.
   void doubt_all(const object::SlotSet& slots = object::SlotSet::all());
-  // Repeats the attempts that have failed now, because their obstacle is gone.
+  // Retries the failed claims and pulls now, because the cause of their failure may be gone.
   void retry_now();
   // Call it after the turn's changes were sent.
   void end_turn() {
@@ -66,9 +66,9 @@ class SettledSlots {
   bool claimed(uint16_t slot) const { return claimed_[slot]; }
   // Returns a number that changes whenever the slot is unsettled.
   uint32_t generation(uint16_t slot) const { return generation_[slot]; }
-  // Whether it is settled or may soon be.
+  // Whether the slot is settled, or became unsettled so recently that a command should wait for it.
   bool may_settle(uint16_t slot) const { return settled_.contains(slot) || is_fresh(slot); }
-  // Whether the slot may come to be claimed soon.
+  // Whether the slot is unclaimed, but only so recently that a command should wait for the claim.
   bool worth_waiting(uint16_t slot) const { return !claimed_[slot] && is_fresh(slot); }
   // These two call `task` in a later turn, when the slot is in that state or the wait has ended.
   void when_claimed(uint16_t slot, runtime::Task task);
@@ -78,8 +78,7 @@ class SettledSlots {
 
  private:
   static constexpr unsigned kPullsMax = 1024;
-  // The first and the longest delay between attempts. The first is short because commands wait
-  // while a slot changes its coordinator.
+  // The bounds of the retry backoff. It begins low, because commands wait during a failover.
   static constexpr uint64_t kRetryFirstUs = 10'000, kRetryUs = 200'000;
 
   // A slot with the generation that it had when it was claimed.
@@ -101,7 +100,6 @@ class SettledSlots {
   void claim(uint16_t slot);
   void settle_some();
   void settle(SlotVersion version);
-  // If this is false, the slot has been queued again or has another coordinator.
   bool is_current(const SlotVersion& version) const {
     return version.generation == generation_[version.slot];
   }

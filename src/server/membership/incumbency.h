@@ -1,4 +1,4 @@
-// Incumbency keeps the coordinators where they are (docs/internals/elections.md, "Who stands").
+// Incumbency keeps the coordinators where they are (docs/internals/elections.md, "Who campaigns").
 //
 // With one coordinator, the winner of an election announces itself as the incumbent, which every
 // view prefers to other members of the same liveness. So a node that returns causes no second

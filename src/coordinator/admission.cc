@@ -24,7 +24,7 @@ using runtime::ErrorCode;
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 constexpr std::string_view kAwaitsElection = "the last write of the key is waiting for an election";
 
-// How long a read of a collection waits for its slot to be settled, before it tries a quorum.
+// A read of a collection waits this long for the slot's catch-up before it tries a quorum read.
 constexpr uint64_t kSettleWaitUs = 100'000;
 
 std::unexpected<runtime::Error> try_again(const char* reason) {
@@ -33,7 +33,7 @@ std::unexpected<runtime::Error> try_again(const char* reason) {
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
-// The client should retry: soon all nodes know that this one is impaired, and another coordinates.
+// The error is -TRYAGAIN, because another node takes over once gossip reports this one as impaired.
 runtime::Status can_store(const storage::ShardStore& store) {
   if (store.write_refusal().empty()) return {};
   return try_again("this node's storage does not accept writes");
@@ -41,14 +41,14 @@ runtime::Status can_store(const storage::ShardStore& store) {
 
 }  // namespace
 
-// The state of one key of a ticket.
+// How far the checks of one key of a command have come.
 struct Admission::Progress {
   object::Key key;
-  uint32_t generation = 0;  // the slot's generation at the last check
+  uint32_t generation = 0;  // SettledSlots::generation() at the last check
   bool loaded = false;      // if set, a key that is not in memory does not exist
   bool read = false;        // the local copy is as new as that of a read quorum
   bool lease_awaited = false, commit_awaited = false;
-  bool is_spreading = false;  // The quorum read also brings loose changes to a majority.
+  bool is_spreading = false;  // The quorum read also copies loose writes to a majority.
   bool reads_all = true;      // the quorum read includes every healthy replica
 };
 
@@ -84,8 +84,8 @@ Admission::Admission(Parts parts)
       intents_(parts.coordinator.store().elections().intents()),
       send_window_(parts.coordinator.loop(), parts.replicator) {}
 
-// If this process was stopped or got no CPU time, other nodes may have coordinated its slots since
-// the last turn. The view does not show that yet, and old requests in the sockets are read first.
+// If this process was stopped or got no CPU time, another node may have become the leader
+// meanwhile. The view does not show that yet, and old requests in the sockets are read first.
 void Admission::check_for_pause() {
   const uint64_t now = clock_.monotonic_us();
   if (now < last_turn_us_ + kPauseUs) [[likely]]
@@ -104,7 +104,7 @@ void Admission::end_turn() {
   if (!large_reads_.empty()) end_large_reads();
 }
 
-// Under a lease the command needs no quorum, so it does not wait for the transfer any longer.
+// Resumes the commands that wait for the quorum read of a large collection but now have a lease.
 void Admission::end_large_reads() {
   std::erase_if(large_reads_, [this](const std::shared_ptr<LargeRead>& read) {
     if (read->ended || !is_current(read->at.key, Certainty::to_read)) return read->ended;
@@ -135,7 +135,7 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
       parts_.reads.two_copies_are_quorum() && replicator.has_delivered_earlier_incarnations();
   if (keeps_copies && !replicator.has_pending_changes(slot)) return true;
   if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
-  // A collection that keeps changing may be the same on no two replicas.
+  // A changing collection is read locally anyway, because no two replicas may ever agree on it.
   return (keeps_copies && wanted == Certainty::to_read_after_commit) || is_collection(key);
 }
 
@@ -162,7 +162,8 @@ uint64_t Admission::now_us() const {
   return now_us_;
 }
 
-// A lease only says that no other node changes the slot.
+// Whether a lease is enough to read the key locally. The lease only excludes other leaders: this
+// node must also have caught up, and its timed-out writes must have reached the replicas.
 bool Admission::lease_counts(const object::Key& key) const {
   return !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
          !view_->conflict_policies().sloppy(key.name);
@@ -219,7 +220,6 @@ bool Admission::rely_on(std::span<const uint16_t> slots) {
   return all;
 }
 
-// Settling all slots may take a while, so those that commands wait for go first.
 void Admission::hurry(uint16_t slot) {
   if (parts_.settled.settled(slot)) return;
   parts_.settled.hurry(slot);
@@ -258,7 +258,7 @@ void Admission::admit(const TicketRef& ticket, ShardCoordinator::Run run) {
     // A loaded key must not leave memory while the command waits for another key.
     if (ticket->keys.size() > 1) parts_.coordinator.store().pins().retain(at.key.slot);
   }
-  if (ticket->waits != 0) return;  // What look_ahead() has started continues the ticket.
+  if (ticket->waits != 0) return;  // The loads and reads of look_ahead() will resume the ticket.
   if (!ticket->changes()) return check(ticket);
   SendWindowQueue::Slots slots;
   for (const Progress& at : ticket->keys) slots.push_back(at.key.slot);
@@ -305,7 +305,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   if (waits_for_intent(*ticket, key)) {
     return ticket->refuse("a transaction on the key is not complete yet");
   }
-  // Stand-ins hold no elections. Concurrent writes at other nodes become siblings.
+  // A sloppy quorum needs no leader, because concurrent writes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
   if (!settled && (!parts_.settled.claimed(key.slot) || lacks_term(*ticket, key))) {
@@ -314,7 +314,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   if (await_other_kind(ticket, at) || !ticket->status) return ticket->status.has_value();
   const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
   if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
-  // Another node may have changed the key since the last check.
+  // Repeat the quorum read if another node may have led the slot since the last check.
   if (at.generation != before) {
     at.read = false;
     at.reads_all = true;
@@ -386,11 +386,11 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
   if (may_use_lease && is_current(key, Certainty::to_read)) {
-    at.read = !ticket->looks_ahead();  // A lease says nothing about a later time.
+    at.read = !ticket->looks_ahead();  // The lease may have expired when the command runs.
     return false;
   }
   const bool stands_in = has_stand_ins(*ticket, key);
-  // Only the coordinator's copy stays current after a quorum read.
+  // A follower does not read ahead, because its copy may be stale again when the command runs.
   if (ticket->looks_ahead() && !stands_in && !view_->self_coordinates(key.slot)) return false;
   if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
     return ticket->refuse("only the key's coordinator can decide whether it has expired");
@@ -402,16 +402,16 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
 }
 
-// A quorum read would merge changes into the slot, which ends the read lease on it. Replicas may
-// never agree on a collection that keeps changing.
+// Whether this follower leaves the read to the leader. A quorum read here could merge changes,
+// which would end its read lease, and may never reach agreement on a changing collection.
 bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const {
   const ReadLeaseHolder& leases = parts_.replica_reads.leases();
   return leases.usable() && ticket.own.empty() && !view_->self_coordinates(key.slot) &&
          (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
 }
 
-// Only a read of a collection avoids the quorum at this cost, because a quorum may never agree on a
-// collection that keeps changing.
+// Makes the read of a collection wait for a lease or a barrier in place of a quorum read, because
+// the replicas may never agree on a collection that keeps changing.
 bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
@@ -431,8 +431,7 @@ bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   return true;
 }
 
-// Without a lease, the commit of a later turn proves that no other node has acknowledged a strict
-// write, as Raft's ReadIndex does.
+// Confirms that this node is still the leader by committing an empty turn, like Raft's ReadIndex.
 void Admission::confirm_term(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const std::optional<TermId> term = parts_.elections.term_of(slot);
@@ -467,7 +466,7 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
                               at.generation != settled.generation(slot);
     at.reads_all = false;  // a healthy replica may be gone by now
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
-    // Replicas do not show their tails while an election decides about them.
+    // Let the client retry, because replicas withhold uncommitted keys during an election.
     const bool may_be_in_election = view_->has_strict_writes() && agreed.error().errno_value == 0 &&
                                     ticket->own.empty() && view_->healthy_replicas(slot) >= read;
     if (may_be_in_election) agreed = try_again("the replicas of the key do not agree yet");
@@ -483,12 +482,12 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
     return std::min(wanted.read, static_cast<unsigned>(view_->stand_ins(at.key).size()));
   }
   if (!ticket.changes() || parts_.settled.settled(at.key.slot)) return wanted.read;
-  // A client that lowers only W wants to write where other replicas cannot be reached.
+  // A client that lowers only W wants to write during a partition, so R is lowered too.
   const unsigned healthy = view_->healthy_replicas(at.key.slot);
   const bool lowers_read = ticket.own.read == 0 && wanted.write < view_->quorum().write;
   const unsigned reachable = at.reads_all ? std::max(wanted.write, healthy) : wanted.write;
   const unsigned enough = lowers_read ? std::min(wanted.read, reachable) : wanted.read;
-  // The last coordinator may be the only replica with its last changes.
+  // Read from all healthy replicas, because only the previous leader may have its last changes.
   return at.reads_all ? std::max(healthy, enough) : enough;
 }
 
@@ -500,15 +499,16 @@ bool Admission::lacks_term(const Ticket& ticket, const object::Key& key) const {
              Durability::strict;
 }
 
-// Quorums that need not overlap promise no isolation, and stay available.
+// Whether the command is refused because an undecided transaction has locked the key. Quorums that
+// need not overlap promise no isolation, so they ignore the lock and stay available.
 bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) const {
   if (!has_intent(key) || view_->conflict_policies().sloppy(key.name)) return false;
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   return (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
 }
 
-// The keys of an intent are locked for as long as its transaction has a branch here. A flush must
-// not remove a spill key either, whose value may have been applied in part.
+// Whether the slots have an unfinished transaction that the lock table does not protect: an intent
+// (prepare record) whose keys are not locked here, or a large value that may be half applied.
 bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
   return std::ranges::any_of(intents_.all(), [&](const auto& record) {
@@ -522,8 +522,9 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   });
 }
 
-// Whether the command would read a change that may be discarded, or miss one that this replica has
-// forgotten or not inherited yet. That is allowed with quorums that need not overlap.
+// Whether the command must be refused because the local copy cannot be trusted. That is so if an
+// election may discard a change of the key, or if this replica may have lost one or has yet to
+// fetch it after a move. Quorums that need not overlap accept such a copy.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   const bool overlaps =
@@ -535,7 +536,6 @@ bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   return view_->healthy_replicas(at.key.slot) >= read || !has_stand_ins(ticket, at.key);
 }
 
-// Commands on several keys do not use stand-ins.
 bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) const {
   return ticket.keys.size() == 1 && !view_->stand_ins(key).empty();
 }

@@ -1,5 +1,5 @@
-// ElectionEvents connects the Elections of a ShardCluster to its settled slots, its read leases and
-// replication. Thread: the shard's.
+// ElectionEvents passes the callbacks of a shard's Elections on to its SettledSlots, its read
+// leases and its Replicator. Thread: the shard's.
 #pragma once
 
 #include <functional>

@@ -20,8 +20,8 @@ namespace {
 using cluster::ClusterView;
 using object::NodeId;
 
-// A node that restarts connects before gossip reports it. TCP cannot have backed off for long on so
-// young a connection, and replacing it would lose the responses in flight.
+// Whether the connection to the node is too new to be worth replacing. A restarted node connects
+// before gossip reports it, and a new connection would lose the responses in flight.
 bool has_young_link(const cluster::PeerLinks& links, const NodeId& to, uint64_t now_us) {
   constexpr uint64_t kYoungLinkUs = 1'000'000;
   return std::ranges::any_of(links.established(), [&](const auto& link) {
@@ -37,8 +37,9 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
-// A previous replica with an undecided tail refuses the turns of its old group until the handover
-// has ended. Strict writes do not need it, because they have committed without it or not at all.
+// How long a move waits for replicas to acknowledge the changes made under the old ring. A replica
+// with uncommitted changes refuses them until the handover ends, so the wait has a limit if writes
+// need a majority: those have committed without that replica, or not at all.
 uint64_t delivery_timeout_us(const ClusterView& view) {
   constexpr uint64_t kStrictTimeoutUs = 3'000'000;
   return view.may_discard_writes() ? kStrictTimeoutUs : UINT64_MAX;
@@ -115,13 +116,13 @@ bool ShardCluster::claim(uint16_t slot) {
   return !recovers_transactions() && view_->has_elections() && elections_->may_order_writes(slot);
 }
 
-// No slot gets a coordinator before the keys here have the changes of committed transactions.
+// This node leads no slot until it has applied the committed transactions that recovery found.
 bool ShardCluster::recovers_transactions() {
   return coordinator_.store().commit_records().recovering();
 }
 
-// Whether the changes that this node made as a coordinator have reached the other replicas, and the
-// read leases that it has granted no longer matter.
+// Whether this node can hand over its leadership: its changes have reached the other replicas, and
+// it waits for no revoked read lease to expire.
 bool ShardCluster::has_finished_coordinating() {
   return !recovers_transactions() && !replica_reads_.grants().fenced() &&
          replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
@@ -214,7 +215,8 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
   uses_.set_regions(regions_);
 }
 
-// A node that was down may not know a key's new expiry: it must not remove the key for all.
+// Whether this node may expire or evict a key of the slot, which removes it on all replicas. Only
+// the leader may, and for an expiry it must have caught up, or it could miss an extended TTL.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (coordinator_.store().elections().intents().has_intent_in(slot)) return false;
@@ -249,7 +251,6 @@ bool ShardCluster::all_can_read(uint64_t format) const {
   return regions_ == nullptr || !regions_->any_predates(format);
 }
 
-// Whether this node no longer coordinates some slot that it coordinated in `before`.
 bool ShardCluster::loses_slots(const ClusterView& before) const {
   return !view_->self_coordinates(before.self_coordinated());
 }
@@ -261,8 +262,8 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
     const auto is_gone = [](const ClusterView::Node& of) {
       return of.is_given_up || of.liveness == cluster::Liveness::dead;
     };
-    // If the node came back, TCP's backoff would delay the old connection for about as long as the
-    // node was down.
+    // Drop the connections to a dead node. If it came back, TCP's backoff would delay them for
+    // about as long as it was down.
     const auto has_gone = [&](const ClusterView::Node& of) {
       return (is_gone(of) && !is_gone(node)) || (of.is_superseded && !node.is_superseded);
     };
@@ -298,7 +299,7 @@ void ShardCluster::note_restore(runtime::Task synced) {
 
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
   if (alone_) return {};
-  // With R = 1, only the coordinator knows which changes have not reached W replicas yet.
+  // With R = 1, only the leader can serve a consistent read, because it knows the writes in flight.
   const cluster::Quorum wanted = own.in(view_->quorum());
   const bool anywhere = wanted.read > 1 || wanted.read + wanted.write <= wanted.replicas;
   if (access == Access::read && anywhere && view_->self_is_alive()) {
@@ -332,7 +333,7 @@ void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
   elections_->confirm_read(slots, admission_.leased_slots(now_us), std::move(done));
 }
 
-// Only the key's own shard knows its leases. It refuses the read if it cannot answer it.
+// A key of another shard is tried here: only that shard knows its leases, and it can refuse.
 bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
                                    QuorumChoice own) const {
   const ReadLeaseHolder& leases = replica_reads_.leases();
@@ -342,10 +343,9 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
          (reads_string && !leases.has_lease_from_coordinator(key.slot));
 }
 
-// Reports changes of this shard's liveness. The state `returning` ends only once, so a member that
-// appears later does not make this node give up its slots. A new node is returning only from the
-// first page that it fetches, so that the slots of an empty cluster do not change coordinators
-// needlessly. The control thread may have declared it returning before that.
+// Reports changes of this shard's liveness. A shard is `returning` only until its first catch-up
+// ends, so a later member does not cost it the leadership. A new node is `returning` only once it
+// has fetched data, so that an empty cluster does not change its leaders needlessly.
 void ShardCluster::report_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
@@ -395,8 +395,8 @@ std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Pla
   return nodes;
 }
 
-// The slot is pulled from every healthy replica, because any of them may have loose changes. Where
-// all writes are loose, it takes no majority and no term.
+// Catches up on the slot, so that writes need no quorum read. It pulls from every healthy replica,
+// because any of them may have loose writes, which needed no majority.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (!settles_) return;
   const auto replicas = view_->preference_list(slot);
@@ -404,7 +404,7 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
-  // Replicas that are given up are not waited for.
+  // Replicas whose data counts as lost are not waited for.
   const unsigned needed = std::min(view_->quorum().majority(), view_->count_remaining(replicas));
   const bool has_majority = elections_->term_of(slot) && view_->count_healthy(replicas) >= needed;
   if (view_->has_strict_writes() && !has_majority) {
@@ -413,7 +413,7 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   puller_.pull(slot, std::move(others), std::move(done));
 }
 
-// Every other replica has all that this node had, so one source is enough.
+// One source is enough, because SlotSweep has checked that every replica has this node's changes.
 void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = coordinator_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));

@@ -9,8 +9,8 @@
 //   the key is on disk or locked                load it, or wait for the lock
 //   its row is damaged                          refuse, and fetch the slot from other replicas
 //   an undecided transaction has changed it     refuse
-//   the slot is not claimed (writes)            wait for the election
-//   it has changes of the other kind (writes)   wait until a majority has them
+//   this node may not order writes yet          wait for the election
+//   it would mix strict and loose writes        wait until a majority has the earlier ones
 //   the local copy of the key may be stale      run a quorum read
 //
 // Invariant: `run` is called in the same turn as the last check, so all conditions hold when the
@@ -51,22 +51,21 @@ class Admission {
  public:
   enum class Need : uint8_t {
     read,
-    // In a settled slot, of which this node has every acknowledged change, a write needs no quorum
-    // read: the replicas' acknowledgements prove that its term is the latest. A command that may
-    // end up changing nothing gets no such proof, so it needs read_and_change.
+    // A write needs no quorum read if this node has every acknowledged change of the slot, because
+    // its commit proves that the term is still the latest. A command that may change nothing gets
+    // no such proof, so it needs read_and_change.
     change,
     read_and_change,
   };
-  // How sure this node must be that it has every acknowledged change of a key. At the coordinator,
-  // each level includes the previous ones. At another replica, a read lease provides all levels
-  // except to_change.
+  // How sure this node must be that its copy of a key is current. At the leader, each level
+  // includes the previous ones. At a follower, a read lease gives all levels except to_change.
   enum class Certainty : uint8_t {
-    to_change,  // the slot is settled
-    // It is also leased. The reply must wait for the commit if shows_uncommitted().
+    to_change,  // This node has every acknowledged change of the slot (it is settled).
+    // It also has a lease on the slot. The reply must wait for the commit if shows_uncommitted().
     to_read_after_commit,
-    // In addition, shows_uncommitted() is false unless the key is a collection.
+    // In addition, the slot has no uncommitted change, or the key is a collection.
     to_read,
-    // In addition, no local change of the slot lacks its quorum.
+    // In addition, the slot has no uncommitted change at all, so the reply need not wait.
     to_reply,
   };
   struct Parts {
@@ -88,16 +87,15 @@ class Admission {
   // REQUIRES: the parts outlive it.
   explicit Admission(Parts parts);
 
-  // Call it before the parts get the view, because they may wake waiters, and call
-  // send_window().resume() afterwards. REQUIRES: called before any of the methods below.
+  // REQUIRES: this precedes all other calls, and the parts get the view only afterwards, because
+  // they may wake waiting commands. The caller then calls send_window().resume().
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   SendWindowQueue& send_window() { return send_window_; }
   // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
-  // Call it when new requests have arrived. A lease counts for them if it was valid at any time
-  // after that.
+  // Call it when requests have arrived, so that leases are checked against a later time.
   void on_requests_arrived() { now_us_ = 0; }
-  // Unsettles all slots if the process was paused for so long that other nodes may have taken over.
+  // After a pause of the process that may have allowed a failover, marks all slots unsettled.
   void check_for_pause();
   uint64_t pauses() const { return pauses_; }
   void end_turn();
@@ -106,13 +104,14 @@ class Admission {
   // to this shard, and their names stay valid until then.
   void admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
              ShardCoordinator::Run run);
-  // Starts the loads and quorum reads for a command that must run after others, so that they
-  // overlap. The ticket may be dropped, or be passed to admit() when it is the command's turn.
+  // Starts the disk loads and quorum reads of a pipelined command early, so that they overlap with
+  // those of earlier commands. The caller later passes the ticket to admit(), or drops it.
   TicketRef look_ahead(std::span<const object::Key> keys, Need need, QuorumChoice own);
   void admit(const TicketRef& ticket, ShardCoordinator::Run run);
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
-  // Whether a write must wait, because the key would have uncommitted strict and loose changes.
+  // Whether a write must wait, so that the key never has uncommitted changes of both kinds: strict
+  // ones, which need a majority, and loose ones, which do not.
   bool meets_other_kind(const object::Key& key, QuorumChoice own);
   // Returns true if a transaction that has locked keys in these slots may change them in this turn.
   bool rely_on(std::span<const uint16_t> slots);
@@ -121,16 +120,16 @@ class Admission {
   bool is_current(const object::Key& key, Certainty wanted) const;
   // Whether no other node can have committed a change of the slot since the requests arrived.
   bool has_lease(uint16_t slot) const;
-  // Returns the slots that are settled, and leased at that time.
+  // Returns the slots on which this node has a leader lease at that time, and needs no quorum read.
   object::SlotSet leased_slots(uint64_t now_us) const;
   // Whether a distributed transaction that is being committed has locked the key.
   bool has_intent(const object::Key& key) const;
   // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncommitted(const object::Key& key) const;
 
-  // Succeeds if this shard has every acknowledged key of its part of these slots. The code is
-  // `unsettled` if it will have them soon. A connection that has lowered R gets the local keys of
-  // slots that cannot be settled because too few replicas are healthy.
+  // Succeeds if this shard has every acknowledged key of its share of the slots. The error code is
+  // `unsettled` if it is still catching up. If too few replicas are healthy for that, a connection
+  // that has lowered R may still read the local keys.
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
       "the coordinator of some slots is still catching up with their replicas";
@@ -139,7 +138,7 @@ class Admission {
   // Missing read leases are requested.
   bool leases_all_slots();
 
-  // Settles the slot ahead of others, because something waits for it.
+  // Moves the slot to the front of the catch-up queue, because a command waits for it.
   void hurry(uint16_t slot);
   // Fails with the reason if this node cannot flush the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;
@@ -152,7 +151,7 @@ class Admission {
   void check(const TicketRef& ticket);
   void resume(const TicketRef& ticket);
   void finish(Ticket& ticket);
-  // Each of these returns whether the ticket now waits.
+  // Each of these returns true if the command has to wait.
   bool check_key(const TicketRef& ticket, Progress& at);
   bool await_revocation(const TicketRef& ticket, Progress& at);
   bool await_load(const TicketRef& ticket, Progress& at);
@@ -172,7 +171,6 @@ class Admission {
   unsigned read_quorum(const Ticket& ticket, const Progress& at) const;
   uint64_t now_us() const;
   bool trusts_clock() const { return view_->trusts(clock_); }
-  // Whether all commands are refused.
   bool is_closed() const { return closed_ || !trusts_clock(); }
   bool belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const;
   bool lease_counts(const object::Key& key) const;

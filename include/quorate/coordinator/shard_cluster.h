@@ -58,14 +58,12 @@ class ShardCluster final : private cluster::PeerDirectory {
     QuorumReadSettings reads = {};
     repair::SlotSource::Settings source = {};
     repair::RangeSource::Settings ranges = {};
-    // Whether the node settles the slots that it coordinates. If not, they are only claimed, and
-    // every change is preceded by a quorum read.
+    // Whether a new leader catches up with its replicas, so that its writes need no quorum read.
     bool settles = true;
-    // That of the thread which responds to gossip probes. Without it, every long turn counts as a
-    // pause of the process (Admission::check_for_pause).
+    // The heartbeat of the gossip thread, which tells a long command from a pause of the process.
+    // If it is null, every long turn counts as a pause (Admission::check_for_pause).
     const runtime::Heartbeat* heartbeat = nullptr;
-    // Called while a member joins or leaves, when this shard has finished the stage under that
-    // ring.
+    // Called when this shard has done its part of the current stage of a move (slot_transfer.h).
     std::function<void(uint64_t ring_digest)> on_transferred = {};
     // Called when the connection to a node has ended, or when the node has open requests and sends
     // nothing. It is called repeatedly while that lasts.
@@ -75,7 +73,7 @@ class ShardCluster final : private cluster::PeerDirectory {
     std::function<void(cluster::Liveness)> on_liveness = {};
     // Called when the shard has won the election of that round.
     std::function<void(uint64_t round)> on_elected = {};
-    // The shards of a node share it. It counts those that have not joined yet (has_joined()).
+    // Counts the shards of this node that have not joined yet (has_joined()).
     std::shared_ptr<std::atomic<unsigned>> joining_shards =
         std::make_shared<std::atomic<unsigned>>();
   };
@@ -103,9 +101,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Whether a write to these keys can be acknowledged without a majority of their replicas, as
   // every write of a linked region is.
   bool may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const;
-  // Whether every shard of this node has fetched what the other members had when the node started
-  // or joined, and is a voter whose copy an election can use. From then on the cluster survives the
-  // loss of any one other node.
+  // Whether every shard of this node has caught up since it started or joined, and is a full voter.
+  // From then on the cluster survives the loss of any one other node.
   bool has_joined() const { return joining_shards_->load(std::memory_order_relaxed) == 0; }
   // A node that has started stays `returning` while it builds its search indexes, so that other
   // replicas keep answering for its slots.
@@ -116,8 +113,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Does the same for a request on one key, which may have stand-ins (ClusterView::stand_ins).
   std::optional<object::NodeId> route(const object::Key& key, Access access,
                                       QuorumChoice own) const;
-  // Whether a read of the key should be tried at this node, if it is a replica, before the
-  // coordinator. Without a read lease only strings are worth comparing with a quorum.
+  // Whether a read of the key should be tried at this node, if it is a replica, before the leader.
+  // Without a read lease that pays only for strings, whose quorum read is cheap.
   bool prefers_replica(const object::Key& key, bool reads_string, QuorumChoice own) const;
   bool seems_healthy(const object::NodeId& node) const { return view_->is_healthy(node); }
   // Whether the node responds to requests, even if it cannot store changes.
@@ -125,25 +122,24 @@ class ShardCluster final : private cluster::PeerDirectory {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).responds();
   }
-  // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
-  // that this node must not hand over yet.
+  // Sets a hook that returns the slots whose leadership this node must not hand over yet.
   using Withheld = std::function<object::SlotSet()>;
   void before_handover(Withheld hook) { before_handover_ = std::move(hook); }
   // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
   void set_regions(LinkedRegions& regions);
   // Whether all members, and the linked regions as far as is known, can read that data format.
   bool all_can_read(uint64_t format) const;
-  // Applies the reports that another region has sent.
+  // Counts the key accesses that another region has reported, for LRU and LFU eviction.
   void receive_uses(std::span<const UseReport> reports) { uses_.receive(reports); }
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
-  // Calls `done`, perhaps at once, with whether a read of these slots may be shown: what it has
-  // seen is committed, and no other node has taken over. `promises` is what Terms::promises()
-  // returned before the read.
+  // Confirms a finished read of these slots. `done` is called, perhaps at once, with true if all
+  // that the read saw is committed and this node is still the leader. `promises` is the value of
+  // Terms::promises() before the read.
   void confirm_read(const object::SlotSet& slots, uint64_t promises,
                     std::move_only_function<void(bool)> done);
-  // This node has started from an older copy of its directory. `synced` is called once the shard
-  // cannot forget that.
+  // Records that this node has started from an older copy of its data directory. `synced` is called
+  // once that record is on disk.
   void note_restore(runtime::Task synced);
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
@@ -170,7 +166,7 @@ class ShardCluster final : private cluster::PeerDirectory {
  private:
   class ElectionEvents;
 
-  // The directory for the bulk lane. It ignores silence and lost connections, which on that lane
+  // The PeerDirectory of `bulk_`. It ignores silence and lost connections, which for bulk transfers
   // say nothing about a node's health.
   class BulkDirectory final : public cluster::PeerDirectory {
    public:
@@ -199,7 +195,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   }
   void on_up(const object::NodeId& node) override;
   void on_down(const object::NodeId& node, const std::string& reason) override {
-    // Bulk links may be idle for hours, so nothing else would reveal that the node has restarted.
+    // Drop the node's bulk connections too. They may idle for hours, and would not notice a
+    // restart.
     bulk_.links().drop(node, reason);
     on_silent(node);
   }
@@ -215,13 +212,13 @@ class ShardCluster final : private cluster::PeerDirectory {
   bool has_finished_coordinating();
   bool claim(uint16_t slot);
   void settle(uint16_t slot, repair::SlotPuller::Done done);
-  // Returns the healthy ones, without this node.
+  // Returns the healthy nodes among `holders`, except this node.
   std::vector<object::NodeId> healthy_among(
       std::span<const cluster::ClusterView::Place> holders) const;
   // Drops a slot with damaged rows and pulls it from another replica.
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
-  // Updates the links and the open calls of members whose health differs from the previous view.
+  // Drops or renews the connections to members whose health has changed since the previous view.
   void apply_health_changes(const cluster::ClusterView& before);
 
   ShardCoordinator& coordinator_;
@@ -232,22 +229,22 @@ class ShardCluster final : private cluster::PeerDirectory {
   const std::function<void(cluster::Liveness)> on_liveness_;
   const std::shared_ptr<std::atomic<unsigned>> joining_shards_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
-  // Report the end of the catch-up, even if the liveness is unchanged.
+  // Call on_liveness when the catch-up ends, even if the liveness is unchanged.
   bool reports_catching_up_ = false;
   // The shard has fetched what the other members had when this node started or joined.
   bool caught_up_ = false;
   bool joining_ = false, builds_indexes_ = false;
   std::optional<uint64_t> pages_at_join_;
   bool alone_ = true;
-  bool linked_ = false;  // to another region
+  bool linked_ = false;  // Another region replicates with this one.
   LinkedRegions* regions_ = nullptr;
-  uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may deliver its changes.
-  // The last turn with changes under the previous ring, and the last one before this node lost the
-  // coordination of some slot.
+  uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may still bring changes.
+  // The last turn with changes before the ring last changed, and before this node last lost the
+  // leadership of a slot.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;
-  cluster::PeerCalls bulk_;  // the bulk lane, which carries pages of slots
+  cluster::PeerCalls bulk_;  // separate connections for the transfer of whole slots
   Replicator replicator_;
   CopyWaits copy_waits_;
   const repair::RepairParts repair_;

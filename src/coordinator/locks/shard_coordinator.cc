@@ -100,7 +100,8 @@ runtime::Status ShardCoordinator::end_turn() {
   return status;
 }
 
-// A sync that completes causes another turn.
+// Publishes the fsync that replies wait for, so that a hanging disk is detected. Calling this once
+// per turn is enough, because the end of an fsync causes a turn.
 void ShardCoordinator::note_awaited_sync() {
   if (!syncs_always_ && sync_waiters_.empty()) return disk_waits_.sync.end();
   const storage::Journal& journal = store_.journal();

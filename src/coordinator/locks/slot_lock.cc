@@ -21,8 +21,8 @@ SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
     visit.keys.push_back(key);
     visit.slots.push_back(key.slot);
   }
-  // A long transaction always registers on the first shard, so that a request for all slots waits
-  // for it before locking that shard.
+  // A long transaction always registers on shard 0. A request for all slots then waits for it
+  // there, before that request has locked any shard.
   if (stay == SlotLockTable::Stay::extended) visits_[0].shard = origin.shards()[0];
   std::erase_if(visits_, [](const Visit& visit) { return visit.shard == nullptr; });
   for (Visit& visit : visits_) {
@@ -99,7 +99,7 @@ void SlotLock::load_all(Visit& visit) {
   one_loaded();
 }
 
-// The records are appended again, after the marker that begins the part.
+// Takes the journal records back, and appends them again after the transaction's begin marker.
 void SlotLock::adopt_changes_since(uint64_t mark) {
   storage::ChangeLog& log = origin_.store().log();
   const size_t size = log.mark() - mark;
@@ -133,15 +133,15 @@ bool SlotLock::end(bool changed) {
   if (transaction_id_ != 0 && (changed || all_slots_)) {
     unsynced_ = std::make_shared<std::atomic<size_t>>(visits_.size());
   }
-  // The reply is sent once one journal records the end of the transaction, and that is the
-  // origin's.
+  // Journal the end of the transaction on the origin shard, because the reply waits only for that.
   const auto own = std::ranges::find(visits_, &origin_, &Visit::shard);
   if (own != visits_.end()) {
     release(*own, changed);
   } else if (changed && transaction_id_ != 0) {
     mark_done(origin_);
   }
-  // A script has changed the origin's keys in this very turn. No marker may precede that part.
+  // A script has changed keys of the origin in this turn. Release the other shards only once the
+  // journal has those changes, so that no end marker is written before them.
   if (all_slots_ && changed && transaction_id_ != 0 && visits_.size() > 1) {
     origin_.after_journal([self = shared_from_this()] { self->release_elsewhere(true); });
   } else {
@@ -158,7 +158,8 @@ void SlotLock::release_elsewhere(bool changed) {
   }
 }
 
-// Under appendfsync always, all parts are synced by now.
+// Journals the end marker. It must not become durable before the other shards' changes, so their
+// journals become dependencies, unless appendfsync always has synced them already.
 void SlotLock::mark_done(ShardCoordinator& shard) {
   storage::CommitRecords& records = shard.store().commit_records();
   boost::container::small_vector<unsigned, 8> others;

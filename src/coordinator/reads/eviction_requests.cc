@@ -39,7 +39,7 @@ struct EvictionRequests::Victims : wire::List<Victim> {
 struct EvictionRequests::Served {
   cluster::Responder<Victims::Response> reply;
   std::vector<Outcome> responses = {};
-  size_t open = 1;  // the loads of cold keys, and the loop that starts them
+  size_t open = 1;  // counts the loads of cold keys, plus one until all have started
 };
 
 EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
@@ -59,7 +59,7 @@ void EvictionRequests::set_view(std::shared_ptr<const cluster::ClusterView> view
 
 // ---- the replica
 
-// A node that catches up is full of keys whose removals it has yet to fetch.
+// A node requests no evictions while it catches up, because the removals it lacks will free memory.
 bool EvictionRequests::may_request(uint16_t slot) const {
   const cluster::ClusterView::Place place = view_->coordinator(slot);
   if (place == view_->self() || place == cluster::ClusterView::kNobody) return false;
@@ -115,7 +115,8 @@ void EvictionRequests::end_failed() {
   for (const Open& open : std::exchange(failed_, {})) store_.pools().end_request(open.request, {});
 }
 
-// A removal waits here while memory is short, or behind a change that loads a cold key.
+// Completes the requests whose keys are gone here. The removal may be applied long after the
+// response, if it waits for memory or behind a change that loads a cold key.
 void EvictionRequests::end_removed() {
   const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
   for (; !evicted_.empty(); evicted_.pop_front()) {

@@ -1,5 +1,5 @@
-// EvictionRequests carries the requests of a full replica to the coordinators of its victims, and
-// serves those of other replicas (storage/store/eviction_request.h).
+// EvictionRequests lets a follower whose memory is full ask the leaders of its chosen keys to evict
+// them, and serves such requests from others (storage/store/eviction_request.h).
 //
 // The requests of a turn form one batch for each coordinator. The replica counts a key as freed
 // until it has applied the removal, which can be later than the response. Thread: the shard's. See
@@ -31,7 +31,7 @@ class EvictionRequests final : private storage::EvictionRequester {
   EvictionRequests& operator=(const EvictionRequests&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Sends the turn's requests, and ends those whose keys are gone.
+  // Sends the turn's requests, and completes those whose keys have been removed here.
   void end_turn();
 
  private:
@@ -63,8 +63,8 @@ class EvictionRequests final : private storage::EvictionRequester {
   const CatchUp& catch_up_;
   std::shared_ptr<const cluster::ClusterView> view_;
   std::map<object::NodeId, Batch> unsent_;
-  std::deque<Open> evicted_;  // They end when their removals have arrived.
-  Batch failed_;              // They end when `retry_` fires.
+  std::deque<Open> evicted_;  // These are complete when their removals have been applied here.
+  Batch failed_;              // These are reported as failed when `retry_` fires.
   std::unique_ptr<runtime::Timer> retry_;
 };
 

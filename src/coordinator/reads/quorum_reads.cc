@@ -58,7 +58,7 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  // The groups that follow those of the sender may have committed changes on other replicas.
+  // Refuse a reader that knows other groups, because after a move other replicas may have commits.
   parts_.calls.serve(
       cluster::PeerService::quorum_read,
       [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
@@ -132,7 +132,8 @@ void QuorumReads::begin(const CheckRef& check) {
   }
 }
 
-// The replicas of a closed group, this one included, may have missed the writes of its successor.
+// Whether a move has replaced the groups during the read. The old replicas, this one included, may
+// then have missed the writes of the new groups.
 bool QuorumReads::has_outlasted_groups(const Check& check) const {
   return check.view->groups().digest() != view_->groups().digest();
 }
@@ -152,13 +153,12 @@ bool QuorumReads::next_is_healthy(const Check& check) const {
          view_->is_healthy(check.view->member(check.candidates[check.next]).id);
 }
 
-// Requires one more response, because the one that is being processed is from a replica that is
-// behind.
+// Requires one more response, because the current one is from a replica that has not caught up.
 void QuorumReads::require_extra_response(const CheckRef& check) {
   if (!check->waits()) return;
   if (next_is_healthy(*check)) {
     request_next(check);
-  } else if (check->open <= check->missing) {  // otherwise a hedged request provides it
+  } else if (check->open <= check->missing) {  // No hedged request is open that could supply it.
     return;
   }
   ++check->missing;
@@ -168,8 +168,7 @@ void QuorumReads::require_extra_response(const CheckRef& check) {
 
 void QuorumReads::end_turn() {
   if (!in_flight_.empty()) hedge_late_batches();
-  // A request that cannot be sent fails at once and adds a batch for the next replica, hence the
-  // loop.
+  // A request that fails at once adds a batch for the next replica, so this has to loop.
   while (!batches_.empty()) {
     for (const BatchRef& batch : std::exchange(batches_, {})) send(batch);
   }
@@ -212,7 +211,7 @@ void QuorumReads::arm_hedge_timer() {
   });
 }
 
-// Most batches are complete by the time they are checked here.
+// Sends hedged requests for the batches whose responses are late.
 void QuorumReads::hedge_late_batches() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   const uint64_t delay_us = response_times_.hedge_delay_us();
@@ -321,9 +320,8 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         const bool spared = runtime::mutant(runtime::Mutant::write_back_removed);
         const uint64_t ours = digest_of(check->key);
         if (spared || ours == theirs) return after_repair(check, ours);
-        // One side may have nothing of the key even after the two have exchanged their flushes: its
-        // tombstone is no longer needed, or a disk has lost the row. So each state is offered only
-        // once.
+        // A key may stay absent on one side even after the repair, if its tombstone was purged or a
+        // disk has lost it. So the same state is sent to a replica only once.
         const bool missing = theirs == 0;
         if (missing || (ours == 0 && check->digest == 0)) {
           if (std::ranges::count(check->offered, std::pair(from, ours)) != 0)
@@ -359,7 +357,7 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
                              std::move_only_function<void(bool applied)> done) {
   ++statistics_.repaired_there;
   if (state.kind == object::ChangeKind::range) {
-    // The replica may lack much of it, while another has it all.
+    // Ask another replica too, which may agree sooner than this large transfer ends.
     if (next_is_healthy(*check)) request_next(check);
     return parts_.range_puller.push(repair::KeyName::of(state), to, std::move(done));
   }
@@ -429,8 +427,9 @@ void QuorumReads::agreed(const CheckRef& check) {
   });
 }
 
-// The key may have changed during the read. A local change is safe, because the reply waits for its
-// commit. A change from another node is on two replicas, which may be enough.
+// Ends the read, unless the key has changed meanwhile in an unsafe way. A local change is safe,
+// because the reply waits for its commit. Another node's change is on two replicas, which is enough
+// if W is at most 2 and no holder of a read lease can lack it.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
   if (digest_of(check->key) == check->digest) return finish(check, {});
   if (!two_copies_are_quorum()) {
@@ -526,7 +525,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
       }
     }
     is_withheld_ = is_withheld_ || !reads_.parts_.replicator.may_vouch(from_, requested.key);
-    // Not even the response `same` may vouch for a change that has not committed.
+    // Wait until the key's changes have committed, because even `same` would confirm them.
     reads_.parts_.replicator.access().when_shareable(
         from_, requested.key, [self = shared_from_this()](bool is_shareable) {
           self->is_withheld_ |= !is_shareable;
@@ -539,7 +538,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
     // The response `same` vouches for a durable copy, so it waits for the journal.
     reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
   }
-  // The requester may return what it learns here, so no holder of a read lease may lack it.
+  // The reader may show these changes, so wait until all holders of read leases have them.
   void await_holders() {
     if (runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) return respond();
     std::vector<uint16_t> slots;

@@ -16,13 +16,13 @@ using cluster::ClusterView;
 using object::NodeId;
 using runtime::Mutant;
 
-// The next message of changes carries the commit for free. If none follows, a notice does.
+// Holders learn of a commit with the next changes, or from a separate notice after this delay.
 constexpr uint64_t kCommitNoticeUs = 1'000;
 constexpr uint64_t kRevokeAgainUs = 20'000;
 
 }  // namespace
 
-// Terms start at a random number, so that those of an earlier incarnation never match.
+// Lease numbers start at a random value, so that those from before a restart never match.
 ReadLeaseGrantor::ReadLeaseGrantor(const ReadLeaseParts& parts)
     : parts_(parts), last_term_(parts.random.next() >> 1) {
   parts_.calls.serve<LeaseRequest>(std::bind_front(&ReadLeaseGrantor::serve, this));
@@ -90,14 +90,14 @@ object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet sl
   const ClusterView::Place place = view_->find(to);
   object::SlotSet shared;
   slots.for_each([&](uint16_t slot) {
-    // The replica may have missed the intent.
+    // Grant no lease during a transaction, because the replica may have missed its intent.
     if (parts_.store.elections().intents().has_intent_in(slot)) return;
     if (view_->holds(slot, place) && !parts_.store.damage().is_damaged(slot)) shared.add(slot);
   });
   return shared;
 }
 
-// The replica has changes that this node lacks, such as the last ones of a failed coordinator.
+// Pulls the slots in which the replica has changes that this node lacks, as after a failover.
 void ReadLeaseGrantor::pull(const NodeId& from, const object::SlotSet& slots) {
   pulling_.add(slots);
   slots.for_each([&](uint16_t slot) {
@@ -113,8 +113,8 @@ ReadLeaseGrantor::Holder& ReadLeaseGrantor::extend(const NodeId& node) {
       parts_.replicator.set_lease_holder(node, true);
     }
   }
-  // Timers count from the start of the turn, which may have begun before the holder sent its
-  // request.
+  // Add the time that this turn has taken so far. Timers count from its start, which may precede
+  // the holder's request, and the lease must not end here before it ends there.
   const runtime::Clock& clock = parts_.loop.clock();
   const uint64_t late_us = clock.latest_us() - clock.monotonic_us();
   holder.expiry = parts_.loop.start_timer(kReadLeaseUs + late_us, 0, [this, node] {
@@ -160,7 +160,7 @@ void ReadLeaseGrantor::revoke(const NodeId& node) {
   send_revocation(node, at->second.term);
 }
 
-// A call that fails at once leaves the holder in place, so callers may iterate over the holders.
+// Callers may iterate over the holders, because a call that fails at once erases none.
 void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
   auto done = [this, node, term](const auto& response) {
     Holder* const holder = find(node, term);
@@ -174,7 +174,7 @@ void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
 
 // ---- commits
 
-// A revoked holder may lack merged changes, so it learns of no further commit.
+// A revoked holder is told of no further commit, because it may lack changes from other nodes.
 LeaseStamp ReadLeaseGrantor::stamp(const NodeId& holder, uint64_t turn) {
   Holder& to = holders_.at(holder);
   if (!to.revoked) to.notified = committed();

@@ -12,12 +12,11 @@ namespace quorate::coordinator {
 namespace {
 
 constexpr uint64_t kReadLeaseRenewalUs = 100'000;
-// The holder counts from its request and the coordinator from its grant. Their clocks may run at
-// rates that are 1 % apart.
+// The holder stops using a lease 2 % early, because the two clocks may run at rates 1 % apart.
 constexpr uint64_t kReadLeaseUsableUs = kReadLeaseUs / 100 * 98;
 // A lease makes writes wait for this replica, so it is not renewed this long after the last read.
 constexpr uint64_t kReadLeaseIdleUs = 5'000'000;
-// Keys share these cells by their hashes. A collision only sends a read to the coordinator.
+// Pending keys are tracked in this many hash buckets. A collision only sends a read to the leader.
 constexpr size_t kPendingCells = 16'384;
 
 }  // namespace
@@ -35,7 +34,7 @@ struct ReadLeaseHolder::Lease {
   bool is_valid(uint64_t now_us) const {
     return now_us < until_us || runtime::mutant(runtime::Mutant::read_lease_never_expires);
   }
-  // The response to a request that is in flight is ignored, too.
+  // Gives the lease up, and ignores the response to a request that is in flight.
   void drop() {
     term = until_us = 0;
     held = requested = {};
@@ -45,17 +44,17 @@ struct ReadLeaseHolder::Lease {
 
   uint64_t term = 0;  // 0: there is no lease
   uint64_t until_us = 0;
-  uint64_t committed = 0, last_pending = 0;  // sequence numbers
-  std::vector<uint64_t> pending;             // the sequence number that a key waits for
-  uint64_t all_pending = 0;                  // the sequence number that all keys wait for
+  uint64_t committed = 0, last_pending = 0;  // turns of the leader
+  std::vector<uint64_t> pending;             // by key hash, the turn whose commit a read needs
+  uint64_t all_pending = 0;                  // the turn whose commit all reads need
   bool was_read = false;                     // since the last end of a turn
   object::SlotSet held;
 
   object::NodeId grantor{};
-  object::SlotSet eligible;            // the grantor coordinates them, and this shard is a replica
-  object::SlotSet requested;           // requested, and neither verified nor merged into since
-  object::SlotSet differing;           // their clocks differed; the next request reports them
-  std::optional<LeaseResponse> grant;  // kept until its sequence number commits
+  object::SlotSet eligible;            // the slots that the grantor leads and this shard stores
+  object::SlotSet requested;           // requested, and since then neither verified nor repaired
+  object::SlotSet differing;           // Their version vectors differed; the leader is told next.
+  std::optional<LeaseResponse> grant;  // kept until the turns before it have committed
   bool requesting = false;
   uint64_t drops = 0, merges = 0;
   uint64_t next_request_us = 0, wanted_until_us = 0;
@@ -190,7 +189,7 @@ void ReadLeaseHolder::request(Lease& lease) {
 void ReadLeaseHolder::granted(Lease& lease, uint64_t requested_us, LeaseResponse response) {
   if (response.term == 0) return lease.drop();
   if (std::exchange(lease.term, response.term) != response.term) {
-    // Writes did not wait for this replica between the two terms.
+    // This is a new lease. Writes did not wait for this replica since the old one, so start afresh.
     lease.held = {};
     lease.grant.reset();
     lease.committed = lease.last_pending = 0;
@@ -217,7 +216,8 @@ void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
   if (lease.grant && lease.committed >= lease.grant->sequence) verify_new_slots(lease);
 }
 
-// A grantor whose term this replica no longer follows does not know what its successor commits.
+// Starts to hold the granted slots whose version vectors equal the leader's, and pulls the others.
+// A slot is skipped if this replica has voted for another node since, which may commit changes.
 void ReadLeaseHolder::verify_new_slots(Lease& lease) {
   const std::optional<LeaseResponse> grant = std::exchange(lease.grant, std::nullopt);
   if (!grant) return;
@@ -262,15 +262,15 @@ bool ReadLeaseHolder::note_change(const object::Change& change, uint64_t key_has
   Lease* const lease = from.stamp.term == 0 ? nullptr : lease_for(change.slot);
   if (lease == nullptr || lease->term != from.stamp.term) return false;
   if (object::is_flush(change.kind)) {
-    merged(change.slot);  // it changes keys that it does not name
+    merged(change.slot);  // A flush changes keys that it does not name.
   } else {
     lease->mark_pending(key_hash, from.stamp.sequence);
   }
   return true;
 }
 
-// The change may belong to a turn that this replica has yet to get, and that has other keys too. So
-// all keys are pending until the last turn that the grantor has now is committed.
+// A repair may bring one key of a turn whose other keys have not arrived here yet. So all keys
+// count as pending until the leader's current last turn has committed.
 void ReadLeaseHolder::merged(uint16_t slot) {
   Lease* const lease = active_ ? lease_for(slot) : nullptr;
   if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;

@@ -4,7 +4,7 @@
 
 namespace quorate::coordinator {
 
-// Nodes number their actors differently, so the runs are in no common order, and are summed.
+// The hash is a sum, because nodes number their actors differently and so order the runs otherwise.
 uint64_t clock_digest(const object::CausalContext& clock, object::Dot last,
                       const object::ActorTable& actors) {
   uint64_t sum = 0;

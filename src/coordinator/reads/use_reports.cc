@@ -9,10 +9,10 @@
 namespace quorate::coordinator {
 namespace {
 
-// Periods of 4 and 64 seconds. Without LRU eviction only OBJECT IDLETIME shows the time of a use.
+// A used key is reported at least every 4 s under LRU, and otherwise every 64 s, for IDLETIME.
 constexpr unsigned kLruPeriodBits = 2, kIdlePeriodBits = 6;
-// The faster a cache turns over, the sooner its coordinators must know of a use. A report costs
-// about a fiftieth of a replicated write.
+// The more keys a cache creates, and therefore evicts, the more uses it reports without delay. A
+// report costs about a fiftieth of a replicated write.
 constexpr size_t kPromptKeysPerCreatedKey = 8;
 constexpr size_t kUseBatchBytesMax = size_t{4} << 20;
 constexpr size_t kUseRequestBytes = size_t{32} << 10;
@@ -21,7 +21,7 @@ constexpr uint64_t kUseTimeoutUs = 1'000'000;
 struct UseBatch : wire::List<UseReport> {
   static constexpr auto kService = cluster::PeerService::use_report;
   using Response = wire::Nothing;
-  size_t name_bytes = 0;  // It is not sent.
+  size_t name_bytes = 0;  // the size of the key names; not part of the message
 };
 
 bool evicts_by_recency(const storage::KeyPool& pool) {
@@ -46,8 +46,8 @@ void UseReports::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   store_.set_use_observer(has_replicas || view_->regions().is_linked() ? this : nullptr);
 }
 
-// The entry itself says whether the key was used earlier in the period, so that most reads end here
-// after a few comparisons.
+// Decides whether to report a use of the key. The entry's access field shows whether it was used
+// earlier in the period, so most reads end here after a few comparisons.
 void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t access_after) {
   const storage::KeyPool& pool = store_.pools().of(key.db);
   const storage::EvictionSettings& eviction = pool.eviction();

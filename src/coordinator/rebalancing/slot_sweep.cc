@@ -16,8 +16,8 @@ using cluster::PeerCalls;
 constexpr uint64_t kTimeoutUs = 5'000'000;
 constexpr uint64_t kCacheTickUs = 100'000;
 constexpr unsigned kCacheTicksPerPass = SlotSweep::kEveryUs / kCacheTickUs;  // at most
-// A cache cycles through its slots once in as many changes as its memory limit has KiB. Half of the
-// changes leave a tombstone of about 64 bytes, so tombstones take 3 % of the limit.
+// A cache sweeps all its slots once in every (memory limit / 1024) changes. Half of the changes
+// leave a tombstone of about 64 bytes, so tombstones take 3 % of the limit.
 constexpr uint64_t kCacheBytesPerChange = 1024;
 constexpr size_t kSweptSlotsPerTurn = 64;
 constexpr uint64_t kSweepTurnUs = 1000;
@@ -61,8 +61,8 @@ bool SlotSweep::may_drop_slots() const {
 }
 
 void SlotSweep::tick() {
-  // Retry the slots that were dropped because of damage and have not been pulled yet. A learner has
-  // promised nothing, so it drops a damaged slot at once, and SlotTransfer pulls it again.
+  // Pull again the damaged slots that were dropped and are still missing. A learner counts in no
+  // quorum, so it drops a damaged slot without asking, and SlotTransfer pulls it again.
   for (const auto& [slot, lost] :
        std::vector(store_.damage().all().begin(), store_.damage().all().end())) {
     if (view_ == nullptr) break;
@@ -159,7 +159,7 @@ void SlotSweep::note_cache_slots() {
   cache_waited_ticks_ = 0;
 }
 
-// Whether the slot has enough tombstones that no round has dealt with.
+// Whether the slot has enough new tombstones to be worth a sweep.
 bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const auto& shape = store_.shape();
   uint64_t entries = 0, live = 0;
@@ -174,8 +174,7 @@ bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const uint64_t kept = last.checkpoints == checkpoints ? last.kept : 0;
   const uint64_t enough = std::max(threshold.tombstones, entries / threshold.entries_per_tombstone);
   if (entries < live + kept + enough) return false;
-  // If the clock is unchanged since the last sweep, the next checkpoint erases all that can be
-  // removed.
+  // A slot that is unchanged since its last sweep needs none: the next checkpoint erases the rest.
   return repair::dots_in(store_.clocks().clock(slot)) != last.dots;
 }
 
@@ -183,7 +182,7 @@ void SlotSweep::send_round(Series& series) {
   std::vector<repair::SlotClock> slots = std::exchange(series.noted, {});
   std::ranges::sort(slots, {}, &repair::SlotClock::slot);
   for (repair::SlotClock& of : slots) {
-    // It must be current.
+    // A damaged slot will be dropped, so the others must have all of its changes up to now.
     if (store_.damage().is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
   }
   const std::string request = encode_compare(slots, parts_.actors, repair::Lacking::responder);
@@ -215,7 +214,7 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
   if (round.ring_digest != view_->ring_digest()) return;
   const auto decoded =
       response ? repair::decode_coverage(*response, round.slots.size()) : std::nullopt;
-  // A joining node pulls its slots again in the handover, and then removes the keys that are gone.
+  // A joining node is not waited for, because it pulls its slots again and drops removed keys then.
   const bool is_joining = view_->member(member).status == cluster::MemberStatus::joining;
   bool lacks_hints = false;
   size_t lacking = 0;
@@ -260,7 +259,8 @@ void SlotSweep::end_queries(const std::shared_ptr<Round>& of) {
   sweep_in_new_turn(of);
 }
 
-// A change that was made without knowledge of a removal may still need its tombstone (counter.h).
+// Keeps the tombstones of slots in which another member has changes that this node lacks. Such a
+// change may be concurrent with a removal, and merging it needs the tombstone (counter.h).
 void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::CompareRequest& ahead) {
   const auto handles = repair::handles_of(ahead.actors, parts_.actors);
   for (const repair::SlotClock& of : ahead.slots) {
@@ -280,7 +280,6 @@ void SlotSweep::sweep_in_new_turn(const std::shared_ptr<Round>& round) {
   });
 }
 
-// Sweeps the round's slots one at a time.
 void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
   while (round->next < round->slots.size() && !round->may_sweep[round->next]) ++round->next;
   const bool changed = round->ring_digest != view_->ring_digest() || !all_healthy();

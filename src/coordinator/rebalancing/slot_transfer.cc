@@ -9,7 +9,7 @@ namespace quorate::coordinator {
 
 namespace {
 
-// An election or a delivery takes a few round trips, and clients have no leases meanwhile.
+// The poll is frequent because elections and deliveries are short, and no leases exist meanwhile.
 constexpr uint64_t kPollUs = 20'000;
 constexpr uint64_t kRoundPauseUs = 100'000;
 
@@ -37,7 +37,8 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_->is_moving()) begin_round();
 }
 
-// A replica that stays pulls too, so that any majority of the new replicas can end the move.
+// Whether this node must pull the slot. In the handover a replica that keeps the slot pulls too, so
+// that any majority of the new replicas has all writes.
 bool SlotTransfer::lacks(uint16_t slot) const {
   const auto source = view_->source_list(slot), target = view_->target_list(slot);
   if (!std::ranges::contains(target, view_->self())) return false;
@@ -71,8 +72,7 @@ void SlotTransfer::end_round() {
   if (progress_.stage == Stage::pulling && !is_behind) finish();
 }
 
-// An impaired node can still send slots. Each slot starts with a different source, to spread the
-// load.
+// Returns the previous replicas that respond, rotated by slot to spread the load.
 std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   std::vector<NodeId> sources;
   for (const ClusterView::Place place : view_->source_list(slot)) {
@@ -84,7 +84,7 @@ std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   return sources;
 }
 
-// Any N - W + 1 replicas have all writes that have W copies. This node may be one of them.
+// Any N - W + 1 replicas together have every write with W copies. This node may be one of them.
 size_t SlotTransfer::sources_needed(uint16_t slot) const {
   const auto replicas = view_->source_list(slot);
   const cluster::Quorum& quorum = view_->source_quorum();
@@ -106,7 +106,7 @@ void SlotTransfer::start_slots() {
       continue;
     }
     if (sources.empty()) {
-      pulled(slot, {});  // This node has all that is left of the slot.
+      pulled(slot, {});  // No other replica of the slot is left.
       continue;
     }
     parts_.puller.pull(slot, std::move(sources),
@@ -119,8 +119,8 @@ void SlotTransfer::start_slots() {
   if (all && round_began_us_) end_round();
 }
 
-// A previous replica sends nothing of a slot in which its tail was discarded. No write with a
-// majority depends on that replica.
+// In the handover a failed pull is ignored if W was a majority, because the elections have brought
+// those writes. A previous replica whose uncommitted changes were discarded refuses the pull.
 void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
   --pulls_in_flight_;
   const cluster::Quorum& before = view_->source_quorum();

@@ -19,11 +19,9 @@
 
 namespace quorate::coordinator {
 
-// ChangeChunk collects a few changes of a batch, so that their keys can be prefetched together. The
-// keys are scattered over memory, and applying them one by one would stall on a cache miss for
-// each. So the table cells are prefetched first, then the entries and their elements, and only then
-// are the changes applied (ARCHITECTURE.md). A chunk accepts only the kinds up to
-// ChangeKind::remove and ChangeKind::expiry, which point into nothing but the batch.
+// ChangeChunk collects a few changes of a batch, so that their keys can be prefetched together
+// instead of stalling on one cache miss after the other. It accepts only the kinds of change that
+// point into nothing but the batch.
 class ChangeChunk {
  public:
   struct Item {
@@ -80,7 +78,7 @@ struct ChangeIntake::Flush {
 // The state of one batch, which lives until all its changes are applied.
 class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  // `accept` and `finish` are null unless the batch is applied as a whole.
+  // `accept` and `finish` are null unless the batch comes from apply_whole().
   Batch(ChangeIntake& intake, const ChangeSender& from, std::string_view body, Accept accept,
         Done done, Finish finish = nullptr)
       : intake_(intake),
@@ -103,7 +101,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     if (state_ < State::applying) keep_body();
   }
 
-  // Applies a whole batch whose predecessors are applied. Returns false while it has to wait.
+  // Applies a batch of apply_whole() once it is first in the queue. Returns false if it must wait.
   bool advance() {
     if (state_ == State::ready) load_keys();
     if (state_ == State::ready && omits_values_ && !has_bases()) end(Applied::later);
@@ -117,16 +115,16 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 
  private:
   using SlotParts = std::map<uint16_t, std::list<object::OwnedChange>>;
-  // Only a whole batch is ever loading or ready.
+  // Only a batch of apply_whole() is ever `loading` or `ready`.
   enum class State : uint8_t { interning, loading, ready, applying, applied };
 
   storage::MemoryWaiters& memory_waiters() const {
     return *intake_.store().workers().memory_waiters;
   }
 
-  // Under `maxmemory`, new changes do not wait, so that one slow disk delays no writer. A derived
-  // limit is all that keeps the kernel from killing the process. A wait for the compressor is
-  // short, and without it this node would have keys evicted that fit once they are compressed.
+  // Whether the batch must wait for free memory. Under `maxmemory` only those with `repairs` set
+  // do, so that one slow disk does not delay other writers. Without it all do, or the kernel might
+  // kill the process. All wait for the compressor, which is quick and avoids needless evictions.
   bool waits_for_memory() const {
     if (!memory_waiters().empty() || memory_waiters().is_compressor_behind()) return true;
     const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;
@@ -152,8 +150,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     reader_.emplace(std::move(*object::ChangeReader::open(kept_body_)));
   }
 
-  // Waits for the keys that are cold or locked. No key of the batch is demoted from then on, so one
-  // that is not in memory afterwards does not exist.
+  // Waits for the keys that are on disk or locked. All keys of the batch are then kept in memory,
+  // so a key that is not found afterwards does not exist.
   void load_keys() {
     ShardCoordinator& coordinator = intake_.coordinator_;
     if (coordinator.lock_table().idle() && intake_.store().cold_rows() == 0) return;
@@ -190,7 +188,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     }
   }
 
-  // Whether the base of each new expiry is in the store, or comes with this batch.
+  // A change of a TTL may omit the key's value. Returns whether each such value (its base) is in
+  // the store, or comes with this batch.
   bool has_bases() {
     const storage::ShardStore& store = intake_.store();
     std::vector<std::pair<uint16_t, object::Dot>> coming, missing;
@@ -242,7 +241,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     one_done({});
   }
 
-  // If the order is kept, returns an empty part for each slot in which some change has to wait.
+  // With keep_slot_order(), returns an empty list for each slot in which some change has to wait.
   SlotParts slots_to_delay(std::span<const object::ActorId> handles) {
     SlotParts parts;
     const SlotQueues* const queues = intake_.slot_queues_.get();
@@ -359,7 +358,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   Accept accept_;
   Done done_;
   Finish finish_;
-  std::vector<object::ActorId> handles_;  // only for a whole batch
+  std::vector<object::ActorId> handles_;  // only for apply_whole()
   std::vector<uint64_t> retained_;        // the hashes of the keys that it keeps in memory
   std::optional<object::ChangeReader> reader_;
   runtime::Status status_;

@@ -14,7 +14,7 @@ namespace quorate::coordinator {
 struct ChangeMessage {
   bool is_copy = false;  // true if it may count towards a write quorum, false for a repair
   std::string_view batch;
-  LeaseStamp stamp = {};  // for the holder of a read lease
+  LeaseStamp stamp = {};  // It is set only if the receiver holds a read lease.
 
   void fields(this auto& self, auto& io) {
     constexpr uint64_t kHasStamp = uint64_t{1} << 55;

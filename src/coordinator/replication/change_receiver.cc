@@ -70,8 +70,8 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
     return reply.with_byte(Verdict::malformed);
   }
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
-  // The ballots are checked only when the keys are in memory, since they may be superseded
-  // meanwhile.
+  // Check the ballots only after loading the keys, since this node may promise a higher one by
+  // then.
   auto accept = [this, reply, headers = std::move(headers)] {
     object::ByteReader kept(headers);
     const TurnHeaders decoded = decode_headers(kept);
@@ -93,7 +93,8 @@ ChangeIntake::Done ChangeReceiver::responder(const ChangeMessage& message,
     if (applied == Applied::malformed) return reply.with_byte(Verdict::malformed);
     if (applied == Applied::later) return reply.with_byte(refusal);
     if (replicator_.leases_ == nullptr) return reply.with_byte(Verdict::applied);
-    // A read repair may return a change of this node that has not committed.
+    // The acknowledgement of a read repair waits until the holders of read leases have this node's
+    // turns, because the repair may carry one of its uncommitted changes back.
     const uint64_t turn = is_copy ? 0 : replicator_.tracker_.last_turn();
     replicator_.leases_->after_holders(turn, [reply] { reply.with_byte(Verdict::applied); });
   };
@@ -102,7 +103,8 @@ ChangeIntake::Done ChangeReceiver::responder(const ChangeMessage& message,
 bool ChangeReceiver::admit(const object::Change& change, const ChangeSender& from) {
   Elections* const elections = replicator_.elections_;
   if (elections == nullptr) return true;
-  // A turn may also have loose changes of groups in which its sender has no term.
+  // A leader's turn may also carry loose writes for groups that it does not lead. Those are checked
+  // if an election has yet to decide about the slot.
   if (from.is_elected && !elections->is_stale({{}, 0, change.slot, change.db})) return true;
   return elections->admit(change, from.node, from.repairs && !from.is_elected);
 }

@@ -37,7 +37,7 @@ void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done)
   });
 }
 
-// Only the turns in [first, end) have gained a copy.
+// Checks the waiters for the turns in [first, end), which have just gained a copy.
 void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
   std::vector<Done> reached_now;
   const auto last = waiters_.lower_bound(end);

@@ -8,13 +8,13 @@
 namespace quorate::coordinator {
 namespace {
 
-// So often all replicas get a turn at once, which keeps their round trips known.
+// At this interval all replicas get a turn at once, so that their round trips are measured.
 constexpr uint64_t kRoundTripProbeUs = 50'000;
 constexpr uint64_t kCopiesAwaitedUs = 100'000;
 
 }  // namespace
 
-// A turn that no other follows soon would gain nothing by waiting.
+// An idle shard sends to all replicas at once, because no further turn would share the write.
 void QuorumPeers::choose(std::span<const ReplicaMap::Requirement> quorums, uint64_t now_us) {
   const bool is_busy =
       now_us < std::exchange(last_turn_us_, now_us) + cluster::PeerLinks::kDeferredUs;
@@ -56,7 +56,7 @@ void QuorumPeers::select(Peer peer, uint64_t now_us) {
   timing.timed_since_us = now_us;
 }
 
-// A replica that is late loses its place with the next turn.
+// A replica counts as slow as soon as its acknowledgement is late, so the next turn picks another.
 uint64_t QuorumPeers::expected_us(Peer peer, uint64_t now_us) const {
   if (tracker_.is_down(peer)) return UINT64_MAX;
   const Timing& timing = peers_[peer];

@@ -1,6 +1,6 @@
-// QuorumPeers chooses the replicas that get a turn at once: the holders of read leases, and the
-// quickest ones that complete its quorums. The others get several turns in one write, which saves
-// them most of their system calls (docs/internals/cluster.md, "A request").
+// QuorumPeers chooses the replicas to which the leader sends a turn's changes at once: the holders
+// of read leases, and the quickest replicas that complete the quorum. The others get several turns
+// in one write, which saves most of their system calls (docs/internals/cluster.md, "A request").
 //
 // The choice affects only latency. Thread: the shard's. Units: microseconds.
 #pragma once
@@ -34,7 +34,7 @@ class QuorumPeers {
     uint64_t round_trip_us = 0;  // a moving average
     uint64_t chosen_turn = 0;
     uint64_t timed_turn = 0,
-             timed_since_us = 0;  // an unacknowledged turn that it got at once, or 0
+             timed_since_us = 0;  // the turn whose round trip is being measured, or 0
   };
 
   void choose_for(const ReplicaMap::Requirement& quorum, uint64_t now_us);

@@ -12,7 +12,6 @@ namespace {
 
 using cluster::ClusterView;
 using Peer = ReplicaMap::Peer;
-// Makes a ReplicaMap of a view.
 class MapMaker {
  public:
   explicit MapMaker(const ClusterView& view) : view_(view), peer_of_(view.members().size(), kNew) {}

@@ -63,7 +63,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   tracker_.set_groups(map_, std::move(groups));
   for (size_t i = 0; i < map_->peers.size(); ++i) {
     const PeerIndex peer = peer_index(map_->peers[i]);
-    // A replica that is up again starts a new round without backoff, however long it was down.
+    // A replica that is up again is asked to catch up without backoff, however long it was down.
     const bool back = tracker_.is_down(peer) && !map_->down[i];
     tracker_.set_down(peer, map_->down[i]);
     const bool is_new = before == nullptr || !std::ranges::contains(before->peers, map_->peers[i]);
@@ -133,8 +133,8 @@ void Replicator::changed(const object::Change& change) {
   elections_->add(tracker_.last_turn() + 1, change, hash, durability);
 }
 
-// A complete follower has the changes of earlier terms, and gets this node's in their order. A
-// replica that is down must not make the others pay, so it catches up if it lacks a base.
+// Whether a change of a TTL may omit the key's value, because every live replica has missed no
+// change and so has that value. A replica that is down catches up later if it lacks it.
 bool Replicator::has_base(const object::Change& change) const {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of(change);
   if (number == ReplicaMap::kNoGroup || elections_ == nullptr) return false;
@@ -178,7 +178,8 @@ void Replicator::end_turn(uint64_t position) {
   arm_deadline_timer();
 }
 
-// A follower takes its copy and this one for a majority, so this one must be durable first.
+// Sends the turn only once the local journal has it, because a follower counts the leader's copy
+// and its own as a majority.
 void Replicator::send_when_journaled(uint64_t turn) {
   const bool is_journaled = parts_.coordinator.is_journaled() && journaled_turn_ + 1 == turn;
   if (is_journaled || runtime::mutant(runtime::Mutant::sent_before_sync)) {
@@ -195,8 +196,8 @@ void Replicator::send_when_journaled(uint64_t turn) {
   });
 }
 
-// A long command must not use up the timeouts: its own changes are only now being sent, and the
-// acknowledgements of earlier ones have not been read.
+// Extends the write timeouts after a long command. Its changes are only now being sent, and the
+// acknowledgements of earlier turns could not be read while it ran.
 void Replicator::allow_for_long_turn() {
   const runtime::Clock& clock = parts_.loop.clock();
   const uint64_t now_us = clock.latest_us();
@@ -283,13 +284,13 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       fall_behind(index, "it cannot decode them");
       return release_replies();
     case Verdict::lacks_base:
-      // The message may have overtaken the one with the base, so it is first sent again in order.
+      // The missing value may be in an earlier message, so resend in order once before giving up.
       if (std::exchange(at->lacked_base, true) && at == peer.queue.begin())
         return give_up(index, *at, TurnTerms::Refusal::not_yet);
       [[fallthrough]];
     case Verdict::later:
       if (!response) break;
-      // A replica that no longer knows the group cannot say that the turn is superseded.
+      // Stop if the term has ended. A replica that has dropped the group cannot report that.
       if (at->terms.has_ended(turn)) return give_up(index, *at, TurnTerms::Refusal::superseded);
       at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
@@ -298,7 +299,8 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
   parts_.loop.start_once(peer.retry, settings_.retry_us, [this, index] { resend(index); });
 }
 
-// If the turn commits, is adopted or has loose changes, the replica gets them by catching up.
+// Stops resending a turn that the replica has refused. If its changes survive, the replica gets
+// them by catching up.
 void Replicator::give_up(PeerIndex index, Message& message, TurnTerms::Refusal why) {
   const TurnTerms terms = message.terms;
   tracker_.rejected(index, message.turn);
@@ -360,7 +362,7 @@ bool Replicator::is_unresponsive(PeerIndex index) const {
 
 bool Replicator::peer_window_open(PeerIndex index) const {
   const size_t waiting = peers_[index]->queued_weight + peers_[index]->unsent_bytes();
-  // Under load the windows of all replicas are full, and must fit into the memory together.
+  // Under load the send windows of all replicas are full, and together they must fit into memory.
   constexpr uint64_t kMemoryDivisor = 32, kWindowBytesMin = 1 << 20;
   const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();
   const bool fits = waiting <= kWindowBytesMin || memory == 0 || waiting <= memory / kMemoryDivisor;
@@ -483,7 +485,7 @@ bool Replicator::keeps_up(const NodeId& node) const {
   const Peer& peer = **at;
   const uint64_t now = parts_.loop.clock().monotonic_us();
   if (peer.queue.empty()) return !peer.lag.is_slow(0, now);
-  // Its lease must end before the oldest write times out.
+  // A replica loses its read lease early enough that the oldest write does not time out.
   return now < peer.queue.front().since_us + settings_.write_timeout_us / 2 &&
          !peer.lag.is_slow(peer.queue.front().overtaken_us, now);
 }
@@ -503,8 +505,7 @@ void Replicator::fall_behind(PeerIndex index, const char* why) {
   begin_round(index);
 }
 
-// The order matters: changes from now on are queued, and the catch-up that follows finds all
-// earlier ones.
+// Sending resumes before the catch-up starts, so that no change falls between the two.
 void Replicator::resume_sending(PeerIndex index) {
   QUORATE_ASSERT(peers_[index]->queue.empty());
   peers_[index]->progress.become_catching_up(tracker_.last_turn());
@@ -549,7 +550,7 @@ void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
                                       cluster::CallResult<CatchUp::State> result) {
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
-  // A replica that still holds the messages of a dropped queue has no memory for another one.
+  // Resume only after all earlier calls have ended, since the replica still holds their messages.
   if (result && peer.is_probing() && peer.open_calls == 0) {
     resume_sending(index);
     peer.requests = 0;
@@ -588,7 +589,7 @@ void Replicator::arm_deadline_timer() {
   const uint64_t due_us = std::max(tracker_.next_deadline_us(), grace_ends_us_);
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  constexpr uint64_t kOverdueUs = 5000;  // A turn waits for a lease holder beyond its deadline.
+  constexpr uint64_t kOverdueUs = 5000;  // A turn may be overdue if a lease holder lacks it.
   parts_.loop.start_once(deadline_, due_us > now ? due_us - now : kOverdueUs, [this] {
     tracker_.expire(parts_.loop.clock().monotonic_us());
     release_replies();

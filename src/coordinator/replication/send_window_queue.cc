@@ -36,8 +36,7 @@ void SendWindowQueue::resume() {
   arm_timer();
 }
 
-// The waiters need a timer, because a stalled replica stops counting after a while without any
-// event.
+// A timer is needed because no event occurs when a replica begins to count as stalled.
 void SendWindowQueue::arm_timer() {
   if (waiters_.empty()) return timer_.reset();
   loop_.start_once(timer_, kSendWindowCheckUs, [this] { resume(); });

@@ -33,7 +33,7 @@ void TurnTerms::on_acknowledged(const object::NodeId& receiver, uint64_t turn) c
   for (const Term& term : terms_) term.group->acknowledge(*term.log, receiver, turn);
 }
 
-// Which of several terms is superseded shows when they are installed again.
+// A refusal does not say which of several terms is stale. Installing each again reveals that.
 void TurnTerms::on_refused(const object::NodeId& receiver, Refusal why) const {
   const bool is_superseded = why == Refusal::superseded && terms_.size() == 1;
   for (const Term& term : terms_) term.group->on_refused(*term.log, receiver, is_superseded);

@@ -26,7 +26,7 @@ void WriteQuorumTracker::set_groups(std::shared_ptr<const ReplicaMap> map,
   if (!keeps_sets) renumber_sets();
 }
 
-// With stand-ins, the keys of a slot go to different groups.
+// Replies wait for all groups while there are stand-ins, because a slot then has two groups.
 void WriteQuorumTracker::renumber_sets() {
   is_divided_ = groups_.size() > 1 && map_->view == nullptr;
   renumbered_turn_ = last_turn() + 1;
@@ -131,7 +131,7 @@ unsigned WriteQuorumTracker::copies(uint16_t slot, uint64_t turn) const {
   const ReplicaMap::Group& group = groups_[number];
   const auto have = static_cast<unsigned>(std::ranges::count_if(
       group.others.peers, [&](Peer peer) { return replicas_[peer].progress.has(turn); }));
-  // In a list without this node, one of the other replicas takes the place of the local copy.
+  // If this node is not in the preference list, one other replica stands for the local copy.
   return have - (group.own ? 0 : std::min(have, 1U));
 }
 
@@ -159,8 +159,8 @@ void WriteQuorumTracker::rejected(Peer peer, uint64_t turn) {
   advance();
 }
 
-// Peers that are down are written off only after a rejection. Otherwise they may still come back
-// before the deadline.
+// A turn fails early only if a replica has rejected it and too few others are up. Without a
+// rejection it waits, because peers that are down may come back before the deadline.
 bool WriteQuorumTracker::cannot_reach_quorum(const Turn& turn) const {
   const auto is_up = [this](Peer peer) { return !is_down(peer); };
   return std::ranges::any_of(turn.quorums, [&](const OpenQuorum& quorum) {

@@ -301,8 +301,8 @@ void KeySpace::put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
 
 // ---- elements
 
-// A new collection records that it has no expiry, because a concurrent write may repeat that of a
-// removed one.
+// Updates `ref` after a write of an element. If the write may conflict, a new collection records
+// that it has no TTL, so that a concurrent write cannot bring back the TTL of a removed one.
 void KeySpace::element_written(KeyRef& ref, storage::Entry* entry) {
   const bool is_new = !ref.exists;
   refresh(ref, entry);
@@ -311,8 +311,8 @@ void KeySpace::element_written(KeyRef& ref, storage::Entry* entry) {
   if (is_new || (ref.expiry_ms() != 0 && !ref.repeated_expiry)) repeat_expiry(ref);
 }
 
-// The elements that a command writes survive a concurrent DEL, so their expiry must survive too.
-// One copy is enough for all elements of a command.
+// Writes the key's TTL again, once per command. The elements that the command writes survive a
+// concurrent DEL, so their TTL must survive it too.
 void KeySpace::repeat_expiry(KeyRef& ref) {
   ref.repeated_expiry = true;
   refresh(ref, store_.put_element(ref.key, ref.entry, storage::Collection::kRepeatedExpiryId,
@@ -358,7 +358,6 @@ void KeySpace::remove_if_expired(KeyRef& ref) {
   ref.entry = store_.find(ref.key);
 }
 
-// Removes the element if it has expired.
 void KeySpace::remove_element_if_expired(KeyRef& ref, std::string_view id) {
   const storage::Collection* const elements = ref.exists ? ref.entry->collection() : nullptr;
   if (elements == nullptr || elements->next_expiry_ms() > due_ms()) return;
@@ -413,7 +412,8 @@ void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view p
 }
 
 void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms) {
-  // Among elements of several types, an earlier timestamp could change the key's type.
+  // If a conflict has left elements of several types, the element is written anew, because the
+  // earlier timestamp of amend() could change the key's type.
   if (!may_conflict() || elements(ref).shadows() != 0) {
     std::string scratch;
     return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
@@ -465,15 +465,15 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
     collect(first + count, elements(ref).tree().size());
     return keep_elements(ref, ids);
   }
-  // Elements are removed in portions, so that a backlog on disk is never in memory all at once.
+  // Remove in portions, so that a long list or stream on disk is never in memory all at once.
   constexpr size_t kPortion = 1024;
   for (size_t left = count; left > 0; left -= std::min(left, kPortion)) {
     remove_portion(ref, first, std::min(left, kPortion));
   }
 }
 
-// Concurrent writes would make the merge of a trim scan the whole collection. Single elements are
-// removed back to front, because a block shifts the elements after a removed one.
+// Removes a range as one change, unless the write may conflict: merging that change would scan the
+// whole collection. Otherwise it removes back to front, so that fewer elements are shifted.
 void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
   if (count > 1 && !may_conflict() && storage::ElementTrim(store_, ref.key).write(first, count)) {
     refresh(ref, store_.find(ref.key));
@@ -483,7 +483,7 @@ void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
   for (size_t i = count; i > 0; --i) remove_at(ref, first + i - 1, id);
 }
 
-// A search by rank compares no ids. `id` is a buffer. REQUIRES: another element remains.
+// Finds the element by rank, which is cheaper than by id. REQUIRES: another element remains.
 void KeySpace::remove_at(KeyRef& ref, size_t rank, std::string& id) {
   storage::ElementPlace place = elements(ref).tree().place_at(rank);
   const storage::ElementView element = place.element();

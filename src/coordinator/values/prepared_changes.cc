@@ -85,7 +85,7 @@ void PreparedChanges::changed(const object::Change& change) {
 
 void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.id());
-  // The entry has none of the changes.
+  // Keep the entry only if this step has applied the transaction's changes to it.
   if (at == keys_.end() || at->second.step != steps_) return;
   KeyState& of = at->second;
   of.kept = std::move(entry);
@@ -120,8 +120,8 @@ void PreparedChanges::end() {
 
 // ---- large values
 
-// The dots of unrecorded changes are never replicated. They are issued again, because each piece
-// could otherwise leave a gap in the slot clock.
+// The slot clock is rewound after a piece of a spilled key. The dots of such pieces are never
+// replicated, so each would otherwise leave a gap in the clock.
 bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<void()>& command) {
   const storage::SlotClocks::Mark before = store_.clocks().mark(key.slot);
   const size_t recorded = changes_.size();
@@ -132,7 +132,7 @@ bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<
   if (at == keys_.end()) return false;
   KeyState& of = at->second;
   if (of.is_spilled && changes_.size() == recorded) store_.core().clocks().rewind(key.slot, before);
-  // The transaction's own flush would remove a spill key.
+  // Do not spill in a database that the transaction flushes, which would remove the spill key.
   const bool is_large = of.bytes >= store_.settings().large_collection_bytes / 4;
   of.is_spilled = of.is_spilled || (is_large && of.kept != nullptr && !has_flushed(key.db));
   return of.is_spilled;
@@ -172,7 +172,7 @@ void PreparedChanges::flush(uint16_t db) {
   changes_.swap(remaining);
 }
 
-// The context does not cover the dots of prepared changes, so those outlast the flush.
+// The flush spares the transaction's own changes, because its causal context lacks their dots.
 void PreparedChanges::add_flushes(std::span<const uint16_t> slots) {
   storage::StoreCore& core = store_.core();
   std::deque<object::OwnedChange> flushes;
@@ -203,9 +203,8 @@ void PreparedChanges::add_flushes(std::span<const uint16_t> slots) {
 
 // ---- encoding
 
-// Another node may have to commit an encoded change, so a new expiry gets its value unless its base
-// is an earlier change of the transaction. The key is locked, so the store still has any other
-// base.
+// Encodes a change so that any node can commit it: a change of a TTL gets the key's value, unless
+// an earlier change of the transaction has that. The key is locked, so the store still has it.
 void PreparedChanges::add_self_contained(const object::Change& change,
                                          object::ChangeWriter& writer) const {
   if (change.kind != object::ChangeKind::expiry) return writer.add(change);

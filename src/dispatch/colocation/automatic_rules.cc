@@ -14,9 +14,9 @@
 namespace quorate::redis {
 namespace {
 
-// Each attempt that fails may have delayed clients.
+// Attempts to add a rule back off, because each failed one may have delayed clients.
 constexpr uint64_t kRuleBackoffUsMin = 1'000'000, kRuleBackoffUsMax = 300'000'000;
-// The rest is left for the operator.
+// Half of the possible rules are left for the operator.
 constexpr size_t kAutomaticRulesMax = cluster::ColocationRules::kPatternsMax / 2;
 constexpr double kQueueMemoryShareMax = 0.05;
 
@@ -79,7 +79,8 @@ AutomaticRules::Rules AutomaticRules::rules_for_queues() {
   return rules;
 }
 
-// The keys are spread over all slots, so the first key of each of this shard's slots is a sample.
+// Whether the keys with the prefix would fit on one shard. Their size is estimated from the first
+// key of each slot, because they are still spread over all slots.
 bool AutomaticRules::is_small(const std::string& prefix) {
   storage::ShardStore& store = engine_.store();
   if (!store.table().has_database(0)) return true;

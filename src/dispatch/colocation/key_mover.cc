@@ -49,9 +49,7 @@ KeyMover::KeyMover(ShardEngine& engine) : engine_(engine) {
        [this](std::span<const object::Key> keys) { return prepare(keys, Caller::script); }});
 }
 
-// ---- what is known
-
-// A running script goes on with the old slots until all members have drained their requests.
+// A running script keeps using the old slots until all members have drained their requests.
 bool KeyMover::must_wait(Caller caller) const {
   const KeyPlacement& placement = engine_.placement();
   return caller == Caller::script ? placement.is_sealed() : placement.phase() < Phase::moving;
@@ -63,7 +61,8 @@ bool KeyMover::is_usable(const object::Key& key, Caller caller) {
   return placement.phase() == Phase::moving ? has_moved(key.name) : !must_wait(caller);
 }
 
-// A shard that could reply to a read of the old copy needs no transaction to see that it is gone.
+// Whether the key is known to have left its old slot, from the cache or from a current local
+// replica of that slot. Otherwise it takes a transaction to find out.
 bool KeyMover::has_moved(std::string_view name) {
   const object::Key old_copy = engine_.placement().old_copy(name);
   const bool is_remembered = moved_[0].contains(old_copy.hash) || moved_[1].contains(old_copy.hash);
@@ -172,7 +171,7 @@ Async<Status> KeyMover::sweep() {
     cursor = *next;
     if (!status) co_return status;
     if (cursor != 0) continue;
-    // The record of a move remains if all of its keys have expired.
+    // Finish an interrupted move, whose record remains even if all of its keys have expired.
     co_return co_await complete_interrupted_move(engine_, Caller::client);
   }
   co_return Status();  // Another node has completed the change.

@@ -24,7 +24,7 @@ struct MemberStepRequest {
   using Response = wire::Bytes;  // kStepConfirmed if all shards have taken the step
 
   MemberStep step = MemberStep::learn;
-  uint64_t members = 0;  // as many as the sender knows
+  uint64_t members = 0;  // the number of members that the sender knows
   std::string state;     // Colocation::encode()
 
   void fields(this auto& self, auto& io) {
@@ -39,7 +39,7 @@ Async<void> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) 
 
 }  // namespace
 
-// A node that has just joined may be unknown to the sender, and would not be asked.
+// Confirms a step only if the sender knows as many members, or it may have left out a new one.
 void MemberSteps::serve(cluster::PeerCalls& calls) {
   calls.serve<MemberStepRequest>([this](const object::NodeId&, const auto& request, auto reply) {
     auto state = Colocation::decode(request.state);
@@ -67,8 +67,8 @@ Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
       2 * missing < std::min<int64_t>(view.quorum().replicas, std::ssize(view.members()));
 }
 
-// A state that gossip has brought may not be on disk yet, and a node must stay sealed after a
-// crash.
+// A drain always stores the state first. Gossip may have brought it without storing it, and a node
+// must still refuse the old slots after a crash.
 Async<bool> MemberSteps::take_on_node(MemberStep step, Colocation state) {
   if (step == MemberStep::drain || state.version() > engine_.placement().state().version()) {
     const runtime::Future<runtime::Status> storing(engine_.loop());
@@ -104,7 +104,8 @@ Async<bool> MemberSteps::take_on_shard(MemberStep step, uint64_t version) {
   co_return co_await seal();
 }
 
-// The requests of connections that have closed were not drained, and may still hold locks.
+// Refuses further requests for the old slots, and waits for those that still hold locks. The drain
+// has missed the requests of connections that have closed.
 Async<bool> MemberSteps::seal() {
   engine_.placement().advance_to(KeyPlacement::Phase::sealed);
   if (engine_.clustered()) {
@@ -121,8 +122,8 @@ Async<bool> MemberSteps::seal() {
   co_return true;
 }
 
-// A loose write that reached the coordinator after the move would bring an old copy back.
-// `last_turn` is set once no transaction can change an old copy.
+// Whether all writes to the old slots have reached their replicas, so that no late one can bring a
+// moved key back. `last_turn` is set once no transaction can write there any more.
 bool MemberSteps::has_settled_old_slots(std::optional<uint64_t>& last_turn) const {
   const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
   const auto is_obsolete = [this](const object::Key& key) {

@@ -1,5 +1,4 @@
-// MemberSteps has every shard of every member take one step of a change of the colocation rules.
-//
+// MemberSteps runs one step of a change of the colocation rules on every shard of every member.
 // Thread: the shard's.
 #pragma once
 
@@ -10,10 +9,10 @@
 namespace quorate::redis {
 
 enum class MemberStep : uint8_t {
-  learn,  // The member stores the state. It does so before every other step, too.
-  drain,  // Its clients' requests for the moving keys end, and further ones wait.
-  seal,   // It refuses requests for the old slots, and its last changes of them reach the replicas.
-  sync,   // Its journals reach the disk.
+  learn,  // The member stores the state of the change. Every other step begins with this.
+  drain,  // It finishes its clients' requests for the affected keys, and holds back new ones.
+  seal,   // It refuses requests for the old slots, and waits until their changes are replicated.
+  sync,   // It syncs its journals to disk.
 };
 
 class MemberSteps {

@@ -17,14 +17,14 @@ using cluster::Colocation;
 using runtime::Async;
 using runtime::Status;
 
-// The register on which the members agree. Gossip may spread a value of it that is never committed,
-// so only Colocation::setting() has an effect.
+// The name of the CASPaxos register with the state of the change. Gossip may spread a value that
+// never commits, so a state takes effect only when it is copied to Colocation::setting().
 constexpr const char* kProposedState = "proposed";
 constexpr uint64_t kClosedTimeoutUs = 1'000'000, kChangeRetryUs = 500'000;
 constexpr uint64_t kMemberSyncTimeoutUs = 2'000'000, kMemberSyncRetryUs = 50'000;
 constexpr unsigned kChangeAttemptsMax = 3;
 
-// A newer state is written again, which commits it.
+// Writes `to`, unless the register is already newer than `from`: that value is then recommitted.
 cluster::SharedTexts compare_and_set(const Colocation& from, const Colocation& to,
                                      cluster::SharedTexts now) {
   const auto proposed = Colocation::decode(now[kProposedState]);
@@ -52,7 +52,7 @@ Async<bool> RuleChanges::sync_members() {
 
 // ---- decisions
 
-// Returns the committed state, which is another than `to` if another node has been first.
+// Commits the step from `from` to `to`. Returns the committed state, which may be another node's.
 Async<RuleChanges::Decision> RuleChanges::decide(Colocation from, Colocation to) {
   const runtime::Future<runtime::Result<cluster::SharedTexts>> committing(engine_.loop());
   commit_texts(engine_, cluster::TextKind::colocation, std::bind_front(&compare_and_set, from, to),
@@ -114,7 +114,8 @@ Async<Status> RuleChanges::change(Edit edit) {
       "the change was cancelled, because a node has not ended its requests in time");
 }
 
-// Returns the state that follows the closed stage, or that of a change which has come between.
+// Blocks the affected keys on all members. Returns the state committed after that: moving,
+// cancelled, or that of another node's change.
 Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
   const Colocation closed = engine_.placement().state().closed_for(next);
   Decision decided = co_await decide_and_publish(engine_.placement().state(), closed);
@@ -154,7 +155,7 @@ Async<void> RuleChanges::finish_change() {
     } else {
       const Status swept = co_await engine_.key_mover().sweep();
       next = swept ? Decision(state.completed()) : std::unexpected(swept.error());
-      Async<bool> syncing = sync_members();  // Another node may have failed before its own sync.
+      Async<bool> syncing = sync_members();  // The node that moved the keys may not have synced.
       const bool is_synced = co_await syncing;
       if (!is_synced) next = runtime::fail("too few nodes have synced their journals");
     }

@@ -32,7 +32,7 @@ bool is_identifier(std::string_view segment) {
   return segment.find_first_of("0123456789") != std::string_view::npos;
 }
 
-// Such a text means only itself in a rule, in INFO and in a shell.
+// Whether the text has no character that is special in a rule, in INFO or in a shell.
 bool is_plain_prefix(std::string_view text) {
   return !text.empty() && text.size() <= kSuggestedBytesMax &&
          std::ranges::all_of(text, [](unsigned char c) {
@@ -51,7 +51,8 @@ std::string pattern_for(std::string_view prefix) {
   return pattern;
 }
 
-// Keys that differ only in their IDs get no rule, because it would put all of them on one node.
+// Returns a rule that puts the keys into one slot, or an empty string. Keys that differ only in
+// their IDs get none, because it would put all such keys on one node.
 std::string rule_for(std::span<const object::Key> keys) {
   std::string_view prefix = keys[0].name;
   for (const object::Key& key : keys) {
@@ -89,7 +90,7 @@ void ScriptKeys::note(std::span<const object::Key> declared, const object::Key& 
                                std::ranges::count(declared, used.slot, &object::Key::slot) == 0);
 }
 
-// A fixed interval would always hit the same request of an application that repeats a sequence.
+// Samples at random, because a fixed interval could always hit the same request of a cycle.
 bool SpanningWrites::count_and_sample() {
   constexpr uint64_t kMultiplier = 48'271, kModulus = 2'147'483'647;  // Park and Miller's generator
   ++statistics_.spanning_writes;
@@ -103,7 +104,7 @@ void SpanningWrites::note(const Request& request) {
   if (!request.spec->may_write() || runs_script(*request.spec) ||
       std::ranges::none_of(keys, is_elsewhere))
     return;
-  // MSET and DEL usually name unrelated keys.
+  // MSET and DEL suggest no rule, because their keys are usually unrelated.
   if (count_and_sample() && request.spec->per_key.empty() && keys.size() <= kExaminedKeysMax) {
     count_rule(remedies_, rule_for(keys));
   }

@@ -132,8 +132,8 @@ void KeyWaits::serve(const Name& name) {
     const size_t before = waited.elements;
     const auto type = measure(name, waited);
     if (std::exchange(waited.modified, false) && !last && waited.elements <= before) {
-      // Each popped element fulfils one promise. If the size is unchanged, a pop and a push may
-      // have cancelled each other out, so all promises are dropped.
+      // Each popped element fulfils one reservation (`promised`). If the size is unchanged, a pop
+      // and a push may have cancelled each other out, so all reservations are dropped.
       const size_t popped = before - waited.elements;
       waited.promised -= popped == 0 ? waited.promised : std::min(popped, waited.promised);
     }
@@ -146,7 +146,7 @@ void KeyWaits::serve(const Name& name) {
     const WakeResult took = wake();
     at = waited_.find(name);
     if (at == waited_.end() || (took != WakeResult::later && took != WakeResult::many)) continue;
-    // In a cluster a waiter of this shard may have popped already.
+    // Reserve an element for the waiter, unless it has popped already, as it may in a cluster.
     const bool comes = consumes_elements(place.type) && !at->second.modified;
     if (comes) promise(name, at->second);
     erase(at, place);

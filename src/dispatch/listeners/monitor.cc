@@ -22,8 +22,6 @@ void monitor_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// ---- command table entries
-
 constexpr CommandSpec kMonitorCommands[] = {
     CommandSpec("monitor", 1,
                 kDiagnosis | command_flag::kConstantTime | command_flag::kUsesAllDatabases, {},

@@ -81,7 +81,6 @@ bool PeerKeyWaits::end(uint64_t id, bool filled) {
   return true;
 }
 
-// Handles a request from another node, and returns whether it was accepted.
 bool PeerKeyWaits::serve(const object::NodeId& from, const WaitRequest& request) {
   if (request.kind == Kind::filled) return end(request.id, true);
   const object::Key key = request.key.key(engine_.hash_seed());

@@ -11,7 +11,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
-// The feeds of a node with an older format report no reads.
+// Nodes report the keys that scripts read only from this data format on.
 constexpr uint64_t kScriptReadsFormat = cluster::kSharedCacheFormat;
 
 // The declared keys of a script count as read unless the feeds report its reads.
@@ -79,8 +79,8 @@ void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) 
       });
 }
 
-// Invalidations name no database, and must outlast a change of the colocation rules. So only the
-// name decides the slot.
+// The slot is that of the key's name, whatever its database and colocation rule, because
+// invalidations name no database and the rules may change.
 bool Tracking::covers(const Request& request) const {
   if (is_of_tracked_script(request)) return covered_->size() == object::kSlots;
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
@@ -156,10 +156,10 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   if (!reads_its_keys(spec) || !wants_next_reads(*client.tracking)) return;
   if (spec.has(command_flag::kNoMandatoryKeys)) {
     if (is_of_tracked_script(request)) return;
-    // The script's own transaction has turned tracking on, so its reads are not reported.
+    // Tracking was turned on within the same EXEC, so the script's reads are unknown.
     if (feeds_report_reads()) return send_invalidation(client.id, {});
   }
-  if (!covers(request)) {  // Its own transaction has turned tracking on.
+  if (!covers(request)) {  // Tracking was turned on within the same EXEC.
     for (const object::Key& key : request.keys) send_invalidation(client.id, {&key.name, 1});
     return;
   }
@@ -173,9 +173,8 @@ void Tracking::replied_late(const ClientState& client, const Request& request,
   for (const object::Key& key : request.keys) send_invalidation(client.id, {&key.name, 1});
 }
 
-// In a cluster the feed may report a change after the writer has received its reply. So the
-// writer's own invalidation is queued now, right after that reply. By then the client has cached
-// its earlier reads.
+// Invalidates the keys that the client itself has written, right after its reply. In a cluster the
+// feed may report the change only later, and the client would read its stale cache meanwhile.
 void Tracking::invalidate_own(const ClientState& client, const Request& request) {
   if (client.origin != 0) return;  // NOLOOP
   for (const object::Key& key : request.keys) {

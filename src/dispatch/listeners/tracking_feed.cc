@@ -30,7 +30,7 @@ std::string silent_members(const cluster::ClusterView& view) {
   return ids;
 }
 
-// Whether a member that is dead in this view still responds to the node that has sent `silent`.
+// Whether a member that this node believes dead is missing from another node's silent_members().
 bool is_death_disputed(const cluster::ClusterView& view, std::string_view silent) {
   return std::ranges::any_of(view.members(), [silent](const auto& node) {
     return node.liveness == cluster::Liveness::dead &&
@@ -127,9 +127,8 @@ void TrackingFeed::flushed() {
   if (listening_) turn_.push_back({.all = true});
 }
 
-// The owner of a remote key has reported the read when the key was fetched. Reads and changes are
-// in order only within one feed, so a read that another node's feed could overtake counts as a
-// change too.
+// Keys of other shards are skipped, because their shards report the read. If another node leads the
+// key, its invalidation could overtake this report, so the key is also invalidated at once.
 void TrackingFeed::note_reads(const Request& request) {
   const CommandSpec& spec = *request.spec;
   const bool is_script = spec.has(command_flag::kNoMandatoryKeys);
@@ -268,7 +267,8 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   for (const auto& node : view.members()) {
     if (!node.responds() && numbers_.contains(node.id)) on_unreachable(node.id);
   }
-  // The changes of a new coordinator may have overtaken the reads that this feed has reported.
+  // Invalidate all keys if a script has read a slot that now has another leader, because that
+  // leader's invalidations may have overtaken the report of the read.
   object::SlotSet lost = read_slots_;
   if (view.self() < view.coordinated_slots().size())
     lost.remove(view.coordinated_slots()[view.self()]);
@@ -277,7 +277,8 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   flushed();
 }
 
-// Until the node is dead it may coordinate for others, while quorum reads fill the caches here.
+// Invalidates all keys, again and again until the node is declared dead. It may still commit writes
+// whose invalidations do not arrive, while clients here cache the results of quorum reads.
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
   const cluster::ClusterView& view = engine_.cluster().view();
   const cluster::ClusterView::Place place = view.find(id);

@@ -55,7 +55,7 @@ class Audience {
   std::vector<uint32_t> nodes_;
 };
 
-// Remembers for each node the highest number that was noted with an audience which contains it.
+// Remembers, for each node, where the last stream entry ends whose audience contains that node.
 class AudienceEnds {
  public:
   // REQUIRES: `end` is not below an earlier one.

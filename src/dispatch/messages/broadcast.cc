@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kKeptStreamBytes = size_t{8} << 20;
 // The limit for entries that are on their way to responding members, or are held back.
 constexpr size_t kActiveStreamBytes = size_t{64} << 20;
-// A sender waits this long for all responding members, and longer for a write quorum.
+// A publisher waits 1 s for all responding members, or 5 s while fewer than W have its message.
 constexpr uint64_t kAllMembersUs = 1'000'000, kQuorumOfMembersUs = 5'000'000;
 constexpr uint64_t kHoldBackUs = 5'000'000;
 constexpr uint64_t kStalledUs = 200'000;
@@ -45,8 +45,9 @@ void Broadcast::send(std::string records, Done done) {
   advance_own();
 }
 
-// The new subscriber begins after an entry of its own, so that it gets none of the earlier messages
-// instead of some. That entry also makes up for the records of terms that its node has skipped.
+// Gives up the lease on a node's channels, because it has a new subscriber. The response waits
+// until that node has a barrier entry, so that the subscriber gets no part of the earlier messages.
+// The barrier also reports the progress of the terms whose records the node has skipped.
 void Broadcast::on_revocation(const object::NodeId& from, cluster::Responder<wire::Nothing> reply) {
   interests_.give_up(from);
   if (own_ == nullptr) return reply({});
@@ -102,8 +103,8 @@ void Broadcast::advance_own() {
   own_->trim(kKeptStreamBytes, pending_.empty() ? own_->end() : pending_.front().number);
 }
 
-// If a node that wants the entry is late, everyone gets it: the others keep copies for that node,
-// and their later entries must not overtake this one there.
+// Whether the publishers of the oldest pending entry may get their replies. If a recipient is late,
+// the entry goes to all nodes, so that they keep copies and their later entries cannot overtake it.
 bool Broadcast::has_ended(Pending& first) {
   const cluster::ClusterView& view = engine_.cluster().view();
   if (!first.awaits_everyone) {
@@ -124,7 +125,8 @@ bool Broadcast::has_ended(Pending& first) {
   return true;
 }
 
-// The client's node must know them too, because it may send the client's next script there.
+// Records the members that lack an entry whose publishers now get their replies. All nodes are
+// told, so that none sends such a member a script whose messages would overtake that entry.
 void Broadcast::note_skipped_members(const Pending& ended) {
   BroadcastEntry notice{now_us()};
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
@@ -189,7 +191,8 @@ Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object
   return copy;
 }
 
-// No node sends the entries that an earlier incarnation of this node has delivered.
+// Whether all entries that causally precede this one have been delivered here. Entries from before
+// this node began to listen are not awaited, because nobody sends them again.
 bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
   const object::NodeId& self = engine_.cluster().view().self_id();
   if (!entry.wanted_by.contains(self)) return true;
@@ -215,16 +218,18 @@ void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
   note_dependency(
       {copy.stream->id(), copy.stream->delivered() + 1, entry.sent_us, entry.recipients});
-  // A node that skips this entry must still wait for what precedes it.
+  // Pass the entry's dependencies on, because a node that skips it must still wait for them.
   for (const BroadcastEntry::Dependency& earlier : entry.dependencies) {
     if (!entry.wanted_by.is_everyone() && now_us() < earlier.sent_us + kHoldBackUs)
       note_dependency(earlier);
   }
-  // The winner of an election does not know which messages have preceded those that it adopts.
+  // Report a gap if this node, as a new leader, has already delivered later messages of the
+  // previous term. It could not know that this entry preceded them.
   if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
     delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
   }
-  // This node's next entry depends on that one. It is sent at once to a member that responds.
+  // Treat the members that the sender did not wait for as lagging, until they have this node's next
+  // entry, which depends on this one. If such a member responds, that entry is sent now.
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
     note_behind(node, own_->end());
@@ -265,7 +270,7 @@ bool Broadcast::responds(const object::NodeId& node) const {
   return place != cluster::ClusterView::kNobody && view.member(place).responds();
 }
 
-// Whether the origin may never send the stream's entries again.
+// Whether the stream's sender is down or has restarted, so that other nodes must forward it.
 bool Broadcast::is_orphan(const Copy& copy) const {
   return !responds(copy.stream->origin()) || !copy.is_latest;
 }
@@ -280,8 +285,8 @@ void Broadcast::follow_view() {
 
 void Broadcast::tick() {
   if (own_ != nullptr) advance_own();
-  // A member may hold this node's entry back, because its link to a third node is broken.
-  // Only such members get the copies, or one failure would cost n³ probes among n nodes.
+  // If a member is late with this node's entry, it may lack an entry of a third node, so forward
+  // the other streams to it. Forwarding to all members would cost n³ probes among n nodes.
   const bool is_stalled = !pending_.empty() && now_us() > pending_.front().since_us + kStalledUs;
   const auto is_late = [this](const object::NodeId& node) {
     return !pending_.empty() && own_->is_lacked_by(node, pending_.front().number);

@@ -1,9 +1,9 @@
-// Broadcast delivers a node's messages on the members that want them: once, and in causal order
-// (docs/internals/connections.md, "Messages").
+// Broadcast delivers a node's Pub/Sub messages to the members that want them: once, and in causal
+// order (docs/internals/connections.md, "Messages").
 //
-// Each node sends a MessageStream, and keeps a copy of the others'. While the origin of a stream
-// does not respond, the nodes complete each other's copies. An entry is held back until the entries
-// that its sender had delivered before it are delivered here, too.
+// Each node sends a MessageStream, and keeps a copy of the others'. While the sender of a stream
+// does not respond, the other nodes forward its entries to each other. For causal order, an entry
+// is held back until this node has delivered all that its sender had delivered before it.
 //
 // Thread: that of shard 0, so that the subscribers of all shards see one order.
 #pragma once
@@ -27,15 +27,15 @@ class Broadcast {
  public:
   struct Result {
     ReceiverCounts receivers;
-    unsigned nodes = 1;  // So many have delivered the messages or do not want them.
+    unsigned nodes = 1;  // how many nodes have delivered the messages or do not want them
   };
   using Done = std::move_only_function<void(Result)>;
 
   // Serves PeerService::messages from now on. REQUIRES: the engine has a ShardCluster.
   explicit Broadcast(ShardEngine& engine);
 
-  // Calls `done`, in the order of the calls, when all responding members that want the records
-  // have delivered them, or after a timeout. REQUIRES: no command is running.
+  // Broadcasts the records. Calls `done`, in the order of the calls, when all responding members
+  // that want them have delivered them, or after a timeout. REQUIRES: no command is running.
   void send(std::string records, Done done);
   void follow_view();
 
@@ -43,7 +43,7 @@ class Broadcast {
   // The stream of another node.
   struct Copy {
     std::unique_ptr<MessageStream> stream;
-    bool is_latest = false;  // The origin has not restarted since it sent an entry of it.
+    bool is_latest = false;  // This is the current stream of its sender, which has not restarted.
     std::optional<uint64_t> held_since_us = {};
   };
   struct Pending {
@@ -51,7 +51,7 @@ class Broadcast {
     uint64_t since_us = 0;
     bool has_messages = false;
     bool awaits_everyone = false;
-    std::vector<object::NodeId> skipped;  // as its entry says
+    std::vector<object::NodeId> skipped;  // BroadcastEntry::skipped
     Result result;
     Done done;
   };
@@ -85,7 +85,7 @@ class Broadcast {
   bool has_new_view_ = false;                                    // The next entry goes to everyone.
   std::map<uint64_t, BroadcastEntry::Dependency> dependencies_;  // of the next entry, by stream
   std::deque<Pending> pending_;
-  std::map<object::NodeId, uint64_t> behind_;  // the entry with which each has caught up
+  std::map<object::NodeId, uint64_t> behind_;  // for each lagging member, the entry it must deliver
   std::unique_ptr<runtime::Timer> timer_;      // runs while entries are on their way
 };
 

@@ -16,12 +16,12 @@ constexpr uint64_t kInterestRenewalUs = 200'000;
 // With fewer entries between two renewals, the leases would cost more than they save.
 constexpr uint64_t kEntriesPerRenewalMin = 3;
 
-// What decides who wants the records of an entry.
+// The properties of a stream entry that decide which nodes need it.
 struct EntryTopics {
   std::vector<uint16_t> slots;
-  // A subscriber's node needs all records of a term, because it takes a missing one for a gap.
+  // Every node with a subscriber needs a leader's records, or it would report lost messages.
   bool has_effects = false;
-  bool concerns_everyone = false;  // The entry is a barrier, or says how far a term has come.
+  bool concerns_everyone = false;  // The entry is a barrier, or reports the progress of a term.
 };
 
 EntryTopics topics_of(std::string_view records) {
@@ -43,9 +43,7 @@ EntryTopics topics_of(std::string_view records) {
 
 }  // namespace
 
-// ---- InterestHolder
-
-// All members must learn of a message that one of them does not get before its publisher's reply.
+// While a member does not respond, all nodes get every message, so that they know what it lacks.
 Audience InterestHolder::audience_of(std::string_view records) {
   const cluster::ClusterView& view = engine_.cluster().view();
   const EntryTopics topics = topics_of(records);
@@ -65,7 +63,7 @@ Audience InterestHolder::audience_of(std::string_view records) {
   size_t nodes = 0;
   for (const cluster::ClusterView::Node& member : view.members()) {
     if (member.id == view.self_id() || !may_want(leases_[member.id])) continue;
-    // Later entries repeat an audience in their dependencies, so a long one is not worth its bytes.
+    // Send to everyone if half of the nodes want it, because later entries repeat the list.
     if (2 * ++nodes >= view.members().size()) return Audience::everyone();
     audience.add(member.id);
   }
@@ -101,8 +99,6 @@ void InterestHolder::give_up(const object::NodeId& grantor) {
   lease.until_us = 0;
   ++lease.revocations;
 }
-
-// ---- InterestGrantor
 
 InterestGrantor::InterestGrantor(ShardEngine& engine)
     : engine_(engine), earlier_leases_end_us_(now_us() + kInterestLeaseUs) {
@@ -145,7 +141,7 @@ void InterestGrantor::release() {
   if (--reservations_ == 0) reserved_ = {};
 }
 
-// A late response says nothing about a later grant.
+// The response ends only the grant that it revokes, and not one that was made since.
 void InterestGrantor::revoke(const object::NodeId& holder, uint64_t until_us) {
   auto done = [this, holder, until_us](const auto& response) {
     const auto grant = grants_.find(holder);

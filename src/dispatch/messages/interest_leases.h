@@ -29,19 +29,19 @@ struct InterestRevocation : wire::Nothing {
   using Response = wire::Nothing;
 };
 
-// The side of the publishers.
+// The publishing node's side: it holds leases on the interests of the other members.
 class InterestHolder {
  public:
   explicit InterestHolder(ShardEngine& engine) : engine_(engine) {}
 
-  // Returns the other nodes that may want some of the records, and renews the leases if it is due.
+  // Returns the other nodes that may want some of the records, and renews the leases when due.
   Audience audience_of(std::string_view records);
   void give_up(const object::NodeId& grantor);
 
  private:
   struct Lease {
     uint64_t until_us = 0;
-    uint64_t revocations = 0;  // A response to a request before the last one is ignored.
+    uint64_t revocations = 0;  // A response is ignored if a revocation came after its request.
     std::unique_ptr<object::SlotSet> slots;  // null if the node has no subscriber
   };
 
@@ -53,7 +53,7 @@ class InterestHolder {
   uint64_t counted_since_us_ = 0, entries_ = 0;
 };
 
-// The side of the subscribers.
+// The subscribing node's side: it grants leases on its interest, and revokes them.
 class InterestGrantor {
  public:
   // Serves PeerService::interest_lease from now on. REQUIRES: the engine has a ShardCluster.
@@ -61,7 +61,8 @@ class InterestGrantor {
 
   // Whether all members send the messages of these slots here.
   bool receives(const object::SlotSet& slots) const;
-  // Calls `done` when they do. They go on until release(), and then while there is a subscriber.
+  // Makes all members send the messages of these slots here, and then calls `done`. They keep doing
+  // so until release(), and after that while the slot has a subscriber.
   void reserve(const object::SlotSet& slots, runtime::Task done);
   void release();
 
@@ -78,7 +79,7 @@ class InterestGrantor {
   uint64_t now_us() const { return engine_.loop().clock().latest_us(); }
 
   ShardEngine& engine_;
-  const uint64_t earlier_leases_end_us_;  // The previous incarnation may have granted some.
+  const uint64_t earlier_leases_end_us_;  // This node may have granted leases before it restarted.
   std::map<object::NodeId, Grant> grants_;
   object::SlotSet reserved_;
   size_t reservations_ = 0;

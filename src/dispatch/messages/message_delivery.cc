@@ -11,7 +11,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kCutOffUs = 3'000'000;
-// A group that the view no longer has may hold no further election.
+// After a move has ended a group, its last messages count as lost if they take longer than this.
 constexpr uint64_t kLastRecordUs = 10'000'000;
 constexpr std::string_view kTurnsMissing = "the last turns of a coordinator are unknown";
 
@@ -61,10 +61,10 @@ bool MessageDelivery::advance(const MessageRecord& record, Sender sender, uint64
   const bool is_adopted = record.source == MessageRecord::Source::successor;
   const bool is_new_term = record.term != cursor.term;
   const bool lacks_end = is_new_term && !is_first && cursor.turn != MessageRecord::kEndOfTerm;
-  // The numbers of a coordinator's own stream show its gaps.
+  // Only adopted turns are checked, because a leader's own stream has sequence numbers.
   const bool lacks_turns = is_adopted && record.after > (is_new_term ? 0 : cursor.turn);
   if (lacks_end || lacks_turns) report_gap(sent_us, kTurnsMissing);
-  // The invalidations of a coordinator that has not ended its term may be lost with it.
+  // A leader that has failed may not have sent its last invalidations of client-side caches.
   if (is_adopted || lacks_end) invalidate_caches();
   cursor = {record.term, record.turn, sender == Sender::this_node && !is_adopted};
   await_end(record.group, cursor);
@@ -103,7 +103,7 @@ void MessageDelivery::report_gap(uint64_t until_us, std::string_view reason) {
   }
 }
 
-// The groups of a failed node often end together, and one invalidation is enough for them.
+// Invalidates all keys of tracking clients, once for all groups that end in this turn.
 void MessageDelivery::invalidate_caches() {
   if (std::exchange(is_invalidating_, true)) return;
   engine_.loop().post([this] {
@@ -116,7 +116,8 @@ void MessageDelivery::invalidate_caches() {
   });
 }
 
-// A subscriber of a node that has yet to join expects the messages of its cluster already.
+// A lone node starts to listen when it enters a cluster. A node with seeds listens from its start,
+// because its subscribers already expect the cluster's messages.
 void MessageDelivery::follow_view(const cluster::ClusterView& view) {
   if (std::exchange(was_alone_, view.alone() && !view.yet_to_join()) && !view.yet_to_join())
     listening_since_us_ = now_us();

@@ -18,7 +18,7 @@
 
 namespace quorate::redis {
 
-// The number of subscribers for each message that belongs to no turn.
+// For each message that was published outside a turn, as by PUBLISH, the subscribers it reached.
 using ReceiverCounts = std::vector<uint64_t>;
 
 class MessageDelivery {
@@ -28,25 +28,25 @@ class MessageDelivery {
   enum class Sender : uint8_t { this_node, other_node };
   // REQUIRES: no command is running.
   ReceiverCounts deliver(std::string_view records, Sender sender, uint64_t sent_us);
-  // Messages that were sent until that time may be missing. REQUIRES: `reason` is a literal.
+  // Reports that messages sent until then may be missing. REQUIRES: `reason` is a string literal.
   void report_gap(uint64_t until_us, std::string_view reason);
   void follow_view(const cluster::ClusterView& view);
-  // Returns records that say how far the messages of this node's terms were delivered.
+  // Returns empty records that say up to which turn this node has sent its messages as a leader.
   std::string own_progress() const;
   uint64_t listening_since_us() const { return listening_since_us_; }
-  // When this node has last delivered a message that it knew only as the winner of an election.
+  // The last time that this node, as a new leader, delivered a message of the previous term.
   uint64_t adopted_us() const { return adopted_us_; }
 
  private:
-  // How far the messages of a group were delivered.
+  // The term and turn up to which a group's messages have been delivered.
   struct Cursor {
     storage::Ballot term;
     uint64_t turn = 0;
-    bool is_own = false;  // This node has sent the last record, as the coordinator.
-    std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs while the view lacks the group
+    bool is_own = false;  // This node sent the last record, as the group's leader.
+    std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs after a move has ended the group
   };
 
-  // Returns whether the record is new.
+  // Moves the group's cursor to the record, and returns false if that is a duplicate.
   bool advance(const MessageRecord& record, Sender sender, uint64_t sent_us);
   void await_end(uint64_t group, Cursor& cursor);
   void invalidate_caches();
@@ -54,7 +54,7 @@ class MessageDelivery {
 
   ShardEngine& engine_;
   std::map<std::pair<uint64_t, uint64_t>, Cursor> cursors_;  // by group and shard
-  // No subscriber expects a message of another node that was sent before this.
+  // Messages that other nodes sent before this time are not delivered, and cause no gap.
   uint64_t listening_since_us_ = now_us();
   uint64_t adopted_us_ = 0;
   bool was_alone_ = false;

@@ -18,7 +18,7 @@ auto as_age(auto& time_us, uint64_t now_us) {
   }};
 }
 
-// The entry is apart from the packet, so that the sender need not copy it.
+// Lists a packet's fields. The entry is a separate argument, so that the sender need not copy it.
 void packet_fields(auto& packet, auto& entry, auto& io, uint64_t now_us) {
   io(packet.origin, wire::fixed(packet.stream), wire::up_to(packet.first, uint64_t{INT64_MAX}),
      packet.stable, packet.lost_end, as_age(packet.lost_us, now_us));
@@ -121,7 +121,8 @@ bool MessageStream::is_receiver(const object::NodeId& node) const {
   return node != origin_ && node != engine_.cluster().view().self_id();
 }
 
-// The origin has not asked a new member which of the earlier entries it wants.
+// A new member may have wanted any entry that was dropped before it was known, so these count as
+// lost for it.
 MessageStream::Peer& MessageStream::peer_of(const object::NodeId& node) {
   const auto [at, is_new] = peers_.try_emplace(node);
   if (is_new && origin_ == engine_.cluster().view().self_id()) {
@@ -165,7 +166,7 @@ void MessageStream::send_to(const object::NodeId& node, Peer& peer) {
   call(node, peer, 0);
 }
 
-// An entry that no link can carry is soon dropped, which makes it a gap.
+// An entry that is too large for a message is not sent. trim() drops it, and receivers see a gap.
 void MessageStream::call(const object::NodeId& node, Peer& peer, uint64_t number) {
   const std::string packet = encode(node, number);
   if (packet.size() > cluster::kMessageBodyBytesMax - 1024) return;

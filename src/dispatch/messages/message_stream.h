@@ -27,24 +27,24 @@ namespace quorate::redis {
 struct BroadcastEntry {
   struct Dependency {
     uint64_t stream = 0, number = 0;
-    uint64_t sent_us = 0;  // The last entry below `number` was sent at this time.
-    Audience recipients;   // those of that entry; other nodes have all that they want
+    uint64_t sent_us = 0;  // when the last entry below `number` was sent
+    Audience recipients;   // the recipients of that entry; other nodes need not wait for it
   };
 
   uint64_t sent_us = 0;
-  // The entries of each stream below this number precede this entry. A stream is left out if an
-  // earlier entry that everyone wants has said as much.
+  // The causal dependencies: in each stream, the entries below `number` must be delivered first. A
+  // stream is left out if an earlier entry for all nodes already had that dependency.
   boost::container::small_vector<Dependency, 2> dependencies = {};
   std::string records = {};
   Audience wanted_by = Audience::everyone();
-  // In addition, these are the nodes that have not acknowledged an earlier entry which they want.
+  // `wanted_by`, plus the nodes that have not acknowledged an earlier entry which they want.
   Audience recipients = Audience::everyone();
   // The sender replies to its clients without waiting for these members.
   std::vector<object::NodeId> skipped = {};
   bool is_acknowledged = false;  // The publishers of its messages have their replies.
-  std::optional<cluster::PeerCalls::Reply> reply = {};  // It is sent at the delivery.
+  std::optional<cluster::PeerCalls::Reply> reply = {};  // the acknowledgement, sent after delivery
 
-  // The record of a successor stands for the messages of its predecessor.
+  // Whether the entry has messages, or a new leader's record, which may stand for lost ones.
   bool has_messages() const;
 };
 
@@ -52,10 +52,10 @@ struct BroadcastPacket {
   object::NodeId origin{};
   uint64_t stream = 0;
   uint64_t first = 0;     // The sender no longer has the entries below this number.
-  uint64_t stable = 0;    // Those below this one are stable.
+  uint64_t stable = 0;    // All nodes that want the entries below this one have delivered them.
   uint64_t lost_end = 0;  // The receiver wants none of the entries from this number up to `first`.
   uint64_t lost_us = 0;   // when the last message below `first` was sent, or 0
-  uint64_t number = 0;    // that of the entry, or 0 in a probe
+  uint64_t number = 0;    // the number of the entry, or 0 in a probe
   BroadcastEntry entry = {};
 
   static std::optional<BroadcastPacket> decode(std::string_view bytes, uint64_t now_us);
@@ -63,7 +63,7 @@ struct BroadcastPacket {
 
 class MessageStream {
  public:
-  // Receives the number of an entry, or 0 after a probe, and the encoded counts of its receivers.
+  // Receives the number of an acknowledged entry (0 for a probe), and its encoded ReceiverCounts.
   using Responded = std::function<void(uint64_t number, std::string_view counts)>;
 
   // REQUIRES: it lives as long as the engine's loop runs.
@@ -74,7 +74,7 @@ class MessageStream {
 
   uint64_t id() const { return id_; }
   const object::NodeId& origin() const { return origin_; }
-  // The number of the next entry, and that of the first which this node has not delivered.
+  // end() is the number of the next entry, and delivered() of the first one not delivered here.
   uint64_t end() const { return first_ + entries_.size(); }
   uint64_t delivered() const { return delivered_; }
   uint64_t stable() const { return stable_; }
@@ -102,8 +102,8 @@ class MessageStream {
   // are not delivered, and those from `keep_from` on.
   void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
 
-  // Sends what the responding recipients lack. Returns false once they have everything.
-  // `is_chosen` may narrow them.
+  // Sends the responding recipients what they lack, or only those that `is_chosen` accepts. Returns
+  // false once they have everything.
   bool send(const std::function<bool(const object::NodeId&)>& is_chosen = nullptr);
   // Counts the other members that have delivered the entry, and the responding ones that have not.
   struct Coverage {
@@ -117,7 +117,7 @@ class MessageStream {
   struct Peer {
     uint64_t next = 0;  // the entry to send next, or 0 if a probe must find it
     uint64_t delivered = 1;
-    uint64_t attempt = 0;  // It changes with each failure, and earlier calls no longer count.
+    uint64_t attempt = 0;  // It grows with each failure, so that earlier calls are ignored.
     unsigned calls = 0;
     uint64_t retry_us = 0;
   };
@@ -138,8 +138,8 @@ class MessageStream {
   std::deque<BroadcastEntry> entries_;
   uint64_t first_ = 1, delivered_ = 1, stable_ = 1;
   uint64_t lost_us_ = 0;
-  // For each node, the end of the entries that it wants, that are sent to it, and that had messages
-  // for it and were dropped.
+  // For each node, the number after the last entry that it wants, that is addressed to it, and that
+  // was dropped although it had messages for that node.
   AudienceEnds wanted_, addressed_, lost_;
   size_t bytes_ = 0;
   boost::unordered_flat_map<object::NodeId, Peer, cluster::NodeIdHash> peers_;

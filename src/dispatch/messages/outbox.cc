@@ -19,8 +19,8 @@ void Outbox::serve_peers() {
   interest_ = std::make_unique<InterestGrantor>(engine_);
 }
 
-// An empty entry introduces this node's stream to the members that have just started or returned.
-// Other views send none, because n nodes would send n² messages for each step of a join.
+// When the responding members change, an empty entry tells them of this node's stream. Other
+// changes of the view send none, because n nodes would send n² messages for each step of a join.
 void Outbox::follow_view() {
   if (broadcast_ == nullptr) return;
   broadcast_->follow_view();
@@ -43,7 +43,7 @@ bool Outbox::receives(const object::SlotSet& slots) const {
   return interest_ != nullptr && interest_->receives(slots);
 }
 
-// Shard 0 counts the subscription before the release, because the tasks of one sender are ordered.
+// Shard 0 sees the subscription before release(), because one sender's tasks arrive in order.
 runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
   const runtime::Signal reserved;
   engine_.engine(0).post(

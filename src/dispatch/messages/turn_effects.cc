@@ -9,7 +9,7 @@
 namespace quorate::redis {
 namespace {
 
-// The section of a ReceiptLog that has the messages. No sender of requests has this ID.
+// Messages are stored in a ReceiptLog under this sender ID, which no node has.
 constexpr uint64_t kEffectsSender = 0;
 
 }  // namespace
@@ -22,7 +22,7 @@ void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
   wire::append(unopened_[engine_.cluster().view().group_of(slot)], message);
 }
 
-// A request that only publishes gets a turn too, so that its receipt prevents a repetition.
+// A request that only publishes also replicates a turn, so that its receipt deduplicates a retry.
 void TurnEffects::publish(const PubsubMessage& message) {
   if (captured_ != nullptr) return wire::append(*captured_, message);
   if (request_ == nullptr || !engine_.clustered()) {
@@ -57,7 +57,8 @@ void TurnEffects::publish_captured(std::string messages) {
 
 // ---- turns
 
-// If the messages are too large for the log, its record says that they are missing.
+// Attaches the group's messages to the turn, so that a new leader can deliver them. If they are too
+// large, the record only marks them as missing.
 void TurnEffects::on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) {
   const auto at = terms_.find(group);
   if (at == terms_.end()) return;
@@ -95,7 +96,7 @@ void TurnEffects::send(const Batch& batch) {
       return;
     }
     engine_.outbox().add(term->record(0, batch.turn, batch.messages));
-    term->reported = term->reported.value_or(0);  // Only nodes with subscribers get this record.
+    term->reported = term->reported.value_or(0);  // Only subscribers' nodes are told now.
   }
   decode_each<PubsubMessage>(batch.messages, [&](const PubsubMessage& message) {
     if (batch.term == nullptr) engine_.outbox().add(message);
@@ -114,7 +115,7 @@ void TurnEffects::note_sent(std::shared_ptr<Term> term) {
   });
 }
 
-// Changes that the journal could not take are sent in a later turn.
+// If the journal write has failed, the messages stay here until a later turn sends their changes.
 void TurnEffects::end_turn() {
   const storage::Journal& journal = engine_.store().journal();
   if (!unopened_.empty() && (engine_.store().write_refusal().empty() ||
@@ -139,8 +140,8 @@ void TurnEffects::end_turn() {
   });
 }
 
-// A script that only publishes does not move the journal, so it may count as committed before its
-// turn has ended.
+// Waits for the end of the turn first. A script that only publishes writes nothing to the journal,
+// so it may count as committed before its messages are queued.
 void TurnEffects::when_delivered(runtime::Task done) {
   if (has_unopened()) return unopened_waiters_.push_back(std::move(done));
   await_queue(std::move(done));
@@ -173,7 +174,7 @@ void TurnEffects::on_established(Established term,
   const uint64_t group = term.group;
   const auto own = std::make_shared<Term>(Term{std::move(term), engine_.shard()});
   terms_[group] = own;
-  may_have_ended_terms_ = true;  // The winner of a closing term serves nothing.
+  may_have_ended_terms_ = true;  // The last term of a group that a move ends is over at once.
   if (!engine_.cluster().view().may_discard_writes()) return;
   for (const coordinator::ReceiptLog& log : adopted) send_adopted(group, log);
   engine_.outbox().add(own->record(0, 0));
@@ -207,8 +208,8 @@ void TurnEffects::end(const Term& term) {
   engine_.outbox().add(term.record(0, MessageRecord::kEndOfTerm));
 }
 
-// A successor's log may begin in the middle of the term. The other nodes then need to know that
-// they have all earlier messages.
+// A new leader may have only the later messages of this term. These reports let the other nodes
+// tell that they have missed none of the earlier ones.
 void TurnEffects::report_progress(Report report) {
   if (!engine_.cluster().view().may_discard_writes()) return;
   release();

@@ -100,7 +100,6 @@ std::string_view end_of(std::string_view word, bool pops) {
   return left ? "lpush" : "rpush";
 }
 
-// Returns the arguments after the last key.
 Args after_keys(const CommandSpec& spec, Args args) {
   KeyIndexes keys;
   return keys_of(spec, args, keys) && !keys.empty() ? args.subspan(keys.back() + 1) : Args();
@@ -159,7 +158,7 @@ bool is_removal(std::string_view event) {
   return event == "del" || event == "rename_from" || event == "move_from";
 }
 
-// REQUIRES: the store is about to remove them.
+// REQUIRES: the store is about to remove the expired fields.
 std::vector<std::string> expired_fields(storage::ShardStore& store, const object::Key& key) {
   std::vector<std::string> fields;
   const storage::Entry* const entry = store.table().find(key);
@@ -198,7 +197,7 @@ void KeyEvents::run(CommandContext& context) {
   const CommandSpec& spec = context.spec;
   if (spec.code == CommandCode::dyn_relocate || context.is_continuation())
     return spec.handler(context);
-  // A query over all keys names some only to lock them, and they may belong to other shards.
+  // Skip a query over all keys: it names keys only to lock them, and they may be on other shards.
   if (spec.gather != Gather::none && !context.keys.empty()) return spec.handler(context);
   const auto open = [&](const object::Key& key) {
     return context.space.open(key, coordinator::KeySpace::Touch::no);
@@ -334,7 +333,7 @@ void KeyEvents::publish(uint16_t slot, const std::string& channel, std::string_v
         [this, slot, channel, text = std::string(message)] { publish(slot, channel, text); });
     return;
   }
-  // With redirects, clients subscribe on every node themselves.
+  // With `cluster-enabled yes` events stay on this node, because clients subscribe on every node.
   using Kind = PubsubMessage::Kind;
   const Kind kind = engine_.settings().redirects ? Kind::local_event : Kind::event;
   engine_.effects().publish({kind, channel, message}, slot);

@@ -5,7 +5,7 @@
 namespace quorate::redis {
 namespace {
 
-// A batch that was delayed in the network must find the sequence that makes it stale.
+// A connection is remembered this long, so that a batch delayed in the network is seen as stale.
 constexpr uint32_t kIdleSecondsMax = 30;
 
 }  // namespace

@@ -107,8 +107,7 @@ void BatchRun::fail_all(std::string_view text) {
   states_.assign(size(), {.end = replies_.size()});
 }
 
-// Loads cold keys synchronously. That is needed only for a transaction that did not declare its
-// keys; declared keys are already in memory.
+// Runs a request on a lone node, as soon as its key is in memory and not locked.
 void BatchRun::run_one(size_t i) {
   const auto run_and_count = [this, i](const runtime::Status& status) {
     run(i, status);
@@ -146,7 +145,7 @@ bool BatchRun::is_congested() {
 template <class Write>
 void BatchRun::write_reply(size_t i, const Write& write) {
   const size_t begin = replies_.size();
-  // A copy of a remote key is input for another command and never reaches the client.
+  // The client's reply budget does not apply to a key that is copied for another shard's command.
   if (charge_.budget() == nullptr || request(i).spec->code == CommandCode::dyn_guest) [[likely]] {
     write();
   } else {
@@ -170,7 +169,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
-    // In a cluster this precedes admission, so that another coordinator gets the request.
+    // A cluster reserves journal space before admission, so that a full leader can refuse in time.
     if (!in_cluster_ && request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
     if (in_cluster_ && request(i).has_scripts) {
       Speculation speculation(engine_, request(i));
@@ -205,7 +204,7 @@ void BatchRun::enter(Batch batch) {
   BatchId& id = batches_[batch].id;
   const uint64_t term = engine_.shard_cluster()->terms().promises();
   const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id, term);
-  if (verdict == Verdict::stale) id = {};  // It has no turn that it could pass on.
+  if (verdict == Verdict::stale) id = {};  // It has not entered, so it must not call leave().
   if (verdict != Verdict::wait) return begin(batch, verdict);
   engine_.batch_order().wait(id, [self = shared_from_this(), batch](Verdict at_its_turn) {
     self->engine_.shard_cluster()->admission().on_requests_arrived();
@@ -260,14 +259,14 @@ void BatchRun::try_request(size_t i) {
   await_admission(i, need);
 }
 
-// Only the coordinator can read several keys atomically.
+// A multi-key read is admitted like a write, because only the leader can read it atomically.
 BatchRun::Need BatchRun::need_of(size_t i) const {
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   return changes || request(i).keys.size() > 1 ? Need::change : Need::read;
 }
 
-// Whether the request is a script that runs as a distributed transaction from the start. One that
-// was sent here for its first key, which now has another coordinator, is refused instead.
+// Whether the request is a script that runs as a distributed transaction from the start. A
+// forwarded script whose first key now has another leader is refused instead.
 bool BatchRun::locks_its_keys(size_t i) const {
   if (!is_script(i)) return false;
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
@@ -292,7 +291,7 @@ bool BatchRun::passes(size_t i, Need need) {
   });
 }
 
-// The count is narrowed so that the callbacks which keep it need no allocation.
+// The count has only 16 bits, so that the callbacks which capture it need no allocation.
 uint16_t BatchRun::dropped_slots() const {
   return static_cast<uint16_t>(engine_.store().flusher().dropped_slots());
 }
@@ -321,7 +320,7 @@ void BatchRun::await_admission(size_t i, Need need) {
                    dropped = own.dropped_slots](const runtime::Status& status) {
     self->resume(i, [&] {
       if (!status) return self->refuse(i, status);
-      // If a slot was dropped meanwhile, perhaps with what admission has read, it is tried again.
+      // If a slot was dropped meanwhile, the key may be gone, so advance() admits it again.
       if (self->dropped_slots() == dropped) self->run_admitted(i, need);
     });
   };
@@ -334,8 +333,8 @@ void BatchRun::await_admission(size_t i, Need need) {
   admission.admit(own.ticket, std::move(admitted));
 }
 
-// Whether a request that was admitted only to change the key may have read a stale value. That is
-// ruled out once a change of the request commits.
+// Whether the request may have read a stale value, because it was admitted as a write without a
+// lease or a quorum read. Only the commit of a change by the request rules that out.
 bool BatchRun::may_read_stale(size_t i, Need admitted) const {
   using Certainty = coordinator::Admission::Certainty;
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
@@ -393,7 +392,7 @@ void BatchRun::run_checked(size_t i, Need admitted) {
     drop_replies_from(written);
     return demand_transaction(i);
   }
-  // A read moves the journal too if it removes an expired key.
+  // A read may also write to the journal, if it removes an expired key.
   const bool has_written = engine_.store().journal().end_position() != position &&
                            access_of(request(i)) == coordinator::Access::change;
   if (!has_written && (has_commands ? holds_messages : may_read_stale(i, admitted))) {
@@ -421,8 +420,9 @@ void BatchRun::demand_transaction(size_t i) {
   refuse(i, runtime::fail(ErrorCode::try_again, kNeedsTransaction), BatchEnding::needs_transaction);
 }
 
-// The request has not run. After -TRYAGAIN it is sent again. So it may be after -NOQUORUM, because
-// a node that was just cut off still suspects the others. Any other error is its reply.
+// Replies with an error to a request that has not run. The client's node retries it after
+// -TRYAGAIN, and may after -NOQUORUM, because this node may wrongly suspect the others after a
+// partition. Any other error is the final reply.
 void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
   run(i, why);
   const bool may_lag = has_id(i) && !has_own_quorum(i) && why.error().code == ErrorCode::no_quorum;
@@ -463,14 +463,14 @@ bool BatchRun::is_script(size_t i) const {
   return request(i).spec->has(command_flag::kNoMandatoryKeys);
 }
 
-// The script has become a distributed transaction. The requests behind it go back to the client's
-// node, where CLIENT PAUSE and snapshots can stop them, and where their timeouts do not run.
+// Suspends a script that has become a distributed transaction. The rest of its batch is skipped and
+// resent by the client's node, so that CLIENT PAUSE and snapshots can hold it back there.
 Finish BatchRun::defer(size_t i) {
   deferred_ = i;
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
-    // The receipt may tell the outcome that the transaction has not learned.
+    // If the outcome is unknown, make the client's node ask for the receipt, which may tell it.
     if (self->has_receipt(i) && code_in_reply(self->written_reply(i)) == ErrorCode::uncertain) {
       self->batches_[self->states_[i].batch].commit.are_reads_uncertain = true;
     }
@@ -549,7 +549,7 @@ void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
   coordinator.after_turn_in(sets, std::move(task));
 }
 
-// In a cluster the commit may also have timed out.
+// Continues a batch whose changes have committed or, in a cluster, timed out.
 void BatchRun::committed(Batch batch, uint64_t end) {
   if (!in_cluster_) return end_batch(batch);
   BatchState& state = batches_[batch];
@@ -563,7 +563,8 @@ void BatchRun::committed(Batch batch, uint64_t end) {
   }
 }
 
-// The client's next message may take another way, and must not overtake these.
+// Holds the reply until the batch's messages are delivered, so that the client's next PUBLISH
+// cannot overtake them on another node.
 void BatchRun::await_messages(Batch batch, uint64_t end) {
   engine_.effects().when_delivered([self = shared_from_this(), batch, end] {
     BatchState& state = self->batches_[batch];

@@ -1,7 +1,7 @@
 // write_bounded_reply() limits the reply of every read of keys, so that no short request
 // can exhaust the memory by repeating a value.
 //
-// A reply may have the size of the largest argument, or a multiple of what its keys take.
+// A reply may be as large as the largest allowed argument, or eight times the size of its keys.
 // Commands that are known to repeat values refuse sooner (engine/reply_limit.h). A write that can
 // repeat a value must measure its reply before it changes anything, because an error tells the
 // client that nothing has changed. Thread: the shard's.
@@ -21,8 +21,8 @@ inline size_t reply_bytes_without_keys(const ShardEngine& engine) {
 }
 size_t reply_bytes_with_keys(const CommandContext& context);
 
-// `run` runs the command. Hardly any reply depends on the keys' part of the limit, so a read
-// measures its keys only after it has exceeded the rest, and then runs again. Returns the size
+// Runs the command, and replaces an oversized reply with an error. The keys are measured only if
+// the reply exceeds the fixed limit, which is rare, and the read then runs again. Returns the size
 // that a refused reply had reached, or 0.
 template <class Run>
 size_t write_bounded_reply(CommandContext& context, const Run& run) {

@@ -30,7 +30,7 @@ void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
                                  runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
                                  sender_text(client));
   spdlog::info("{}", text);
-  // The event is also how a restore learns of a flush during a gap of its backup.
+  // An internal flush is reported too, so that a restore learns of one that its backup has missed.
   if (client != nullptr && client->is_internal) {
     return runtime::report_event(
         {runtime::EventKind::flush, runtime::Severity::notice, std::move(text)});

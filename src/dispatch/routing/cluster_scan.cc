@@ -22,7 +22,7 @@ constexpr uint64_t kPageTimeoutUs = 5'000'000;
 constexpr uint64_t kScanTimeoutUs = 2 * kPageTimeoutUs;
 constexpr size_t kCursorArg = 1;
 
-// Invalid options are reported later, by the handler of SCAN.
+// Returns the option's value, or else `value`. The handler of SCAN reports invalid options later.
 uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
   for (size_t i = kScanOptionsBegin; i + 1 < args.size(); i += 2) {
     if (!same_name(args[i], name)) continue;

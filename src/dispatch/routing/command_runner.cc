@@ -26,8 +26,8 @@ bool pop_will_wait(const CommandSpec& spec, std::string_view reply) {
          is_null_reply(reply);
 }
 
-// The last key of COPY and MOVE is in the database that they write to. MOVE needs no memory of the
-// node, but does need some of that database.
+// Returns the memory or disk limit that refuses the write, if any. For COPY and MOVE the limit of
+// the target database counts. MOVE can exceed only that one, because it adds no data to the node.
 storage::ReachedLimit limit_that_refuses(const Request& request, const storage::ShardStore& store) {
   using storage::ReachedLimit;
   const uint16_t db = request.keys.empty() ? request.db : request.keys.back().db;
@@ -57,7 +57,7 @@ CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
       notifier_(notifier) {}
 
 void CommandRunner::prepare_journal(const Request& request) {
-  // The parts of a transaction got their room when it took its locks.
+  // A transaction has already reserved its journal space when it took its locks.
   if (request.transaction != nullptr || store_.log().in_part()) return;
   if (!request.keys.empty() && store_.pins().is_pinned(request.keys[0].slot)) return;
   store_.journal().make_room(request_bytes_max(request));
@@ -65,7 +65,7 @@ void CommandRunner::prepare_journal(const Request& request) {
 
 bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   const CommandSpec& spec = *request.spec;
-  // A command that has begun to write must be completed.
+  // Never refuse a later part of a large value, because the command has begun to write.
   if (request.remote_keys != nullptr && request.remote_keys->is_continuation()) return false;
   const std::string& reason = store_.write_refusal();
   const auto too_long = [](const object::Key& key) {
@@ -88,7 +88,7 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   return true;
 }
 
-// The error of a speculation counts only if the speculation is kept.
+// During a speculation, the error is counted only if the speculation is not undone.
 void CommandRunner::count_error(std::vector<uint64_t>& by_command, const CommandSpec& spec,
                                 std::string_view text) {
   auto count = [&statistics = engine_.statistics(), &by_command, &spec, text = std::string(text)] {

@@ -88,7 +88,7 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
       on_response(*response.first, response.second);
     }
     if (!status_ || remaining_.empty()) co_return status_;
-    if (!refusal_) continue;  // with the rest of a part that was split
+    if (!refusal_) continue;  // Request the remaining slots after a -SPLIT.
 
     if (now_us() + kSlotRetryUs > deadline_us_) {
       if (missing_ == Missing::leave_out) co_return runtime::Status();
@@ -190,8 +190,8 @@ void GatheredRequest::refused(const Part& part, const runtime::Error& why) {
     deadline_us_ = now_us() + timeout_us();
 }
 
-// A node drops its search indexes when it gets its part of a flush, so each gets an empty part. If
-// that fails, gossip tells the node later.
+// Sends each member a FLUSHDB of no slots, which makes it drop its search indexes. A member that
+// misses the request learns of the drop by gossip.
 runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
   constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
   const auto view = engine.shard_cluster()->view();

@@ -17,9 +17,9 @@
 namespace quorate::redis {
 namespace {
 
-// The memory for decoding a request with more arguments is not kept.
+// The buffer for arguments is freed after a request with more than this many.
 constexpr size_t kKeptArgumentsMax = 1024;
-// So many bytes of responses are sent at once, because only the link counts them as congestion.
+// Responses are sent early once they reach this size, so that flow control on the link sees them.
 constexpr size_t kCollectedBytesMax = size_t{64} << 10;
 
 // Adds the commands in `body` to the last batch of `run`. Returns false if it is malformed.
@@ -35,8 +35,8 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
 constexpr std::string_view kMessagesDelayed =
     "-UNCERTAIN this node lacks the messages of the request, which may have taken effect\r\n";
 
-// A sender that lacks a request's messages must ask for the receipt, which it gets only after them.
-// It uses this response if it cannot, so that must not report a success.
+// If the sender's node lags behind in Pub/Sub messages, the replies of scripts and EXECs become
+// -UNCERTAIN. That node then asks for the receipt, which it gets only after the messages.
 void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const object::NodeId& from,
                     object::ByteWriter out) {
   const size_t end = first + run.replies(batch);

@@ -51,7 +51,7 @@ bool is_local(const ClientState& client) {
          client.peer_address.starts_with("/");
 }
 
-// A node that has not connected to its cluster yet would reach only its own subscribers.
+// Refuses PUBLISH until the node has connected to its cluster, whose subscribers would miss it.
 bool publishes_too_early(ShardEngine& engine, const CommandSpec& spec) {
   if (!spec.has(command_flag::kPubsub) || !spec.has(command_flag::kMayReplicate)) return false;
   const cluster::ClusterView& view = engine.cluster().view();
@@ -165,8 +165,7 @@ bool is_independent_of_data(std::string_view reply) {
   return is_refusal_code(code_in_reply(reply));
 }
 
-// A lone node copies any string at once. In a cluster a large one would delay the replication of
-// other writes.
+// A large string counts only in a cluster, where it would delay the replication of other writes.
 bool transfers_large_value(ShardEngine& engine, const Request& request) {
   if (!request.spec->transfers_value) return false;
   const storage::Entry* const entry = engine.store().find(request.keys[0]);

@@ -118,7 +118,7 @@ object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t
   return engine.placement().key(args[0], db);
 }
 
-// The sender's rules decide the slots, because this node's may be at another stage of a change.
+// The slots come from the sender, because this node may be at another stage of a colocation change.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
                                             std::vector<std::string_view>& args,
                                             DecodedKeys& keys) {

@@ -23,16 +23,16 @@ using cluster::Setting;
 using cluster::TextKind;
 using Records = std::vector<Setting>;
 
-// A node's promise is the highest version of this setting that it knows. Its value is the version
-// of the proposer's configuration.
+// An acceptor's promise is stored as this cluster setting. The setting's version is the ballot, and
+// its value is the version of the cluster configuration that the proposer used.
 constexpr const char* kBallotSetting = "definitions-ballot";
 // A version consists of a round, the proposer's place among the members, and a count of changes.
 constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPerBallot << 12;
-// The other nodes sync a file before they respond.
+// The timeout is long because acceptors sync a file before they respond.
 constexpr uint64_t kAcceptorTimeoutUs = 5'000'000;
 constexpr uint64_t kProposalTimeoutUs = 30'000'000;
 constexpr uint64_t kProposalBackoffUsMin = 10'000, kProposalBackoffUsMax = 500'000;
-// With slow disks or links, the limits of the backoff are these multiples of the failed attempt.
+// The backoff also scales with the duration of the failed attempt, for slow disks or links.
 constexpr uint64_t kBackoffAttemptsMin = 4, kBackoffAttemptsMax = 16;
 
 enum class ProposalPhase : uint8_t { prepare, accept, read };
@@ -50,7 +50,7 @@ ptrdiff_t majority_of_acceptors(const cluster::ClusterView& view) {
   return std::ranges::count_if(view.members(), is_acceptor) / 2 + 1;
 }
 
-// A cluster whose writes need no majority stays available for definitions, too.
+// If the cluster's writes need no majority, changes of definitions need none either.
 ptrdiff_t needed_acceptors(const cluster::ClusterView& view) {
   return view.may_discard_writes() ? majority_of_acceptors(view) : 0;
 }
@@ -71,7 +71,7 @@ struct ProposalRequest {
 
   ProposalPhase phase = ProposalPhase::prepare;
   TextKind kind = {};
-  uint64_t digest = 0;   // of the proposer's texts, so that an equal acceptor sends none
+  uint64_t digest = 0;   // of the proposer's definitions; an acceptor with equal ones sends none
   Records records = {};  // the ballot, and then the changes to accept
 
   void fields(this auto& self, auto& io) {
@@ -84,7 +84,7 @@ struct ProposalRequest {
 
 struct DefinitionsRead {
   static constexpr auto kService = cluster::PeerService::shared_definitions;
-  using Response = wire::List<Setting>;  // all definitions, unless they have the digest
+  using Response = wire::List<Setting>;  // all definitions, or none if their digest is equal
 
   uint64_t digest = 0;
 
@@ -104,13 +104,13 @@ bool has_promised_beyond(const MemberList& members, const Setting& ballot) {
   return promise != nullptr && promise->version > ballot.version;
 }
 
-// A majority of an earlier configuration's members need not overlap with one of the present.
+// Such a proposer is refused, because its majority need not overlap with a current majority.
 bool is_of_earlier_configuration(const MemberList& members, const Setting& ballot) {
   const Setting* const newest = members.setting(cluster::kConfigurationSetting);
   return newest != nullptr && object::ByteReader(ballot.value).varint() < newest->version;
 }
 
-// The methods that take a MemberList run on the control thread, while the shard waits for them.
+// One run of CASPaxos. Methods with a MemberList run on the control thread while the shard waits.
 class Proposal : public std::enable_shared_from_this<Proposal> {
  public:
   Proposal(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed)
@@ -128,13 +128,13 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   }
 
  private:
-  // Nodes that disagree on the colocation rules would lose keys.
+  // Colocation rules always need a majority, because nodes that disagree on them would lose keys.
   ptrdiff_t needed() const {
     const cluster::ClusterView& view = engine_.cluster().view();
     return kind_ == TextKind::colocation ? majority_of_acceptors(view) : needed_acceptors(view);
   }
 
-  // Changes this node's settings, and then has the other nodes follow.
+  // Runs one phase: stores its records on this node first, and then sends them to the acceptors.
   void step(ProposalPhase phase, Records (Proposal::*prepare)(const MemberList&)) {
     auto change = [self = shared_from_this(), prepare](MemberList members) {
       Records records = std::exchange(self->learned_, {});
@@ -148,7 +148,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     });
   }
 
-  // A node keeps its ballot, so that the changes of its own clients do not displace each other.
+  // A node reuses its last ballot, so that its own clients' changes do not preempt each other.
   Records choose_ballot(const MemberList& members) {
     const Setting* const promise = members.setting(kBallotSetting);
     uint64_t highest = promise == nullptr ? 0 : promise->version;
@@ -165,7 +165,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     return {ballot_};
   }
 
-  // A change that an earlier attempt has written must not apply twice.
+  // Computes the change, unless an earlier attempt has already written it: it must not apply twice.
   Records compute_change(const MemberList& members) {
     is_displaced_ = has_promised_beyond(members, ballot_);
     if (is_displaced_) return {};
@@ -208,14 +208,14 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
       if (vote->is_granted) granted += votes_of(node);
       is_refused = is_refused || !vote->is_granted;
     }
-    // After a refusal, a reachable node lacks the change.
+    // Retry after any refusal, even with a majority, because all reachable nodes must get it.
     if (is_refused) return retry();
     if (granted < needed()) return fail_without_majority(granted);
     if (phase == ProposalPhase::accept) return changed_(changes_);
     step(ProposalPhase::accept, &Proposal::compute_change);
   }
 
-  // The other proposer needs about as long as this one, and an earlier retry would displace it.
+  // Waits at least as long as the failed attempt took, so that the rival proposer can finish.
   void retry() {
     const uint64_t now_us = engine_.loop().clock().monotonic_us();
     if (now_us >= deadline_us_) {
@@ -252,10 +252,10 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   uint64_t place_ = 0, configuration_ = 0;
   Setting ballot_;
   uint64_t digest_ = 0;
-  Records learned_;            // from the acceptors, until this node has stored them
+  Records learned_;            // the acceptors' records, until this node has stored them
   bool is_displaced_ = false;  // This node has promised a higher ballot.
   runtime::Result<cluster::SharedTexts> changes_;
-  Records written_;  // This node has stored them, so they may take effect.
+  Records written_;  // the change as stored here; from then on it may take effect
 };
 
 void serve_definitions(ShardEngine& engine, DefinitionsRead read,
@@ -265,7 +265,7 @@ void serve_definitions(ShardEngine& engine, DefinitionsRead read,
   reply({{std::from_range, definitions.settings() | std::views::values}});
 }
 
-// The request is refused if this node cannot store anything.
+// The acceptor's side of both phases. It fails the call if this node cannot store its vote.
 void serve_definitions(ShardEngine& engine, ProposalRequest request,
                        cluster::Responder<ProposalRequest::Response> reply) {
   const auto response = std::make_shared<ProposalRequest::Response>();
@@ -289,7 +289,7 @@ void serve_definitions(ShardEngine& engine, ProposalRequest request,
   });
 }
 
-// The rules are left out, because they have the hashes of passwords.
+// The event omits the users' ACL rules, because those contain password hashes.
 void report_changed_users(const cluster::SharedTexts& changes, const std::string& sender) {
   for (const auto& [name, rules] : changes) {
     runtime::report_event({runtime::EventKind::configuration, runtime::Severity::notice,

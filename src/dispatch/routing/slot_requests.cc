@@ -27,7 +27,7 @@ constexpr std::string_view kTooLarge = "-ERR the keys of one slot exceed the rep
 
 using runtime::Async;
 using PartDone = std::move_only_function<void(std::string_view part)>;
-// For each shard, the number of promises that it has given.
+// Terms::promises() of each shard before a read. A later change of it reveals an election.
 using Promises = std::vector<uint64_t>;
 
 using ShardPromises = runtime::Result<uint64_t>;
@@ -105,7 +105,7 @@ Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBu
 
 enum class Slots : uint8_t { any, settled };
 
-// It copies the request before it waits.
+// The request is copied before the first suspension, so the caller need not keep its arguments.
 Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots, Slots required,
                      PartDone done) {
   RequestCopies copies;

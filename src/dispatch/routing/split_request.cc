@@ -22,7 +22,7 @@ void CombinedReply::add(std::string_view reply) {
   if (reply.starts_with('-')) {
     text_ = reply;
   } else if (how_ == Combine::array) {
-    // An array with one element contributes that element.
+    // If the reply for one key is an array of one element, only the element is added.
     text_ += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
   } else if (reply.starts_with(':')) {
     sum_ += take_token(reply).value_or(ReplyToken()).number;
@@ -47,7 +47,7 @@ bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request)
   const cluster::Quorum& quorum = view.quorum();
   const cluster::Quorum own = request.quorums.in(quorum);
   if (own.read < quorum.read || own.write < quorum.write) return true;
-  // An atomic read asks only one replica of each key.
+  // An atomic read asks only one replica of each key, so it cannot provide a read quorum.
   const bool needs_quorum_reads =
       !request.spec->may_write() &&
       (own.read > quorum.read || quorum.read + quorum.write <= quorum.replicas);

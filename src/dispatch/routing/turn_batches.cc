@@ -8,8 +8,7 @@
 namespace quorate::redis {
 namespace {
 
-// A run of this size accepts no further batch, because what it prefetches must fit into the core's
-// cache.
+// A run of this size takes no further batch, so that its prefetched keys fit into the CPU's cache.
 constexpr size_t kSharedRequests = 48;
 constexpr size_t kSharedBytes = size_t{8} * 1024;
 
@@ -23,7 +22,7 @@ const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
     if (has_room && last.peer() == peer) return runs_.back();
   }
   const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
-  // The last batch usually reaches beyond the limits.
+  // Reserve more than the limits, because the last batch usually exceeds them.
   run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
   run->set_peer(peer);
   return run;

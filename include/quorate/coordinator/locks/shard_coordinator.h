@@ -5,11 +5,9 @@
 // ready() checks that. Any other command waits through when_ready() (one key of this shard) or a
 // SlotLock (several keys on any shards), which load cold keys and wait for locks.
 //
-// No other shard may see a result before the journal has it. So replies to other shards go through
-// after_turn(), which keeps them until the turn's batch is written, is synced under appendfsync
-// always, and in a cluster has committed or timed out (replication/write_quorum_tracker.h). Thread:
-// the shard's; shards reach each other only through their loops. See ARCHITECTURE.md and
-// docs/internals/cluster.md.
+// Replies to other shards go through after_turn(). It holds them until the journal has the turn's
+// changes, as durably as appendfsync demands, and in a cluster until they have committed or timed
+// out (replication/write_quorum_tracker.h). Thread: the shard's. See ARCHITECTURE.md.
 #pragma once
 
 #include <algorithm>
@@ -43,7 +41,7 @@ class WriteBarrier {
   // Returns the journal position from which changes still wait for their write quorum. Every change
   // before it has committed or timed out.
   virtual uint64_t pending_from() const = 0;
-  // The same for the changes in one replica set.
+  // Like pending_from(), but only for the changes of one replica set.
   virtual uint64_t pending_in(ReplicaSets set) const = 0;
 };
 
@@ -67,8 +65,8 @@ class ShardCoordinator {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
-  // Whether recovery may undo a transaction that has not ended. It must not if other nodes get the
-  // changes at once. Other regions get them only when the transaction has ended.
+  // Whether recovery may undo an unfinished transaction. In a cluster it may not, because other
+  // nodes have its changes already. Other regions get them only when the transaction has ended.
   bool may_undo_transactions() const { return alone_ || !store_.replicated(); }
   void set_alone(bool alone) { alone_ = alone; }
   // Returns an id for a transaction that begins on this shard. It is unique within the process.
@@ -88,8 +86,7 @@ class ShardCoordinator {
 
   // Posts `task` to `receiver` once replies may show everything that this shard has changed so far.
   void after_turn(runtime::Executor& receiver, runtime::Task task);
-  // Posts `task` to this shard once replies may show its changes so far in those replica sets.
-  // REQUIRES: `sets` is not 0.
+  // Like after_turn() on this shard, but waits only for those replica sets. REQUIRES: `sets` != 0.
   void after_turn_in(ReplicaSets sets, runtime::Task task);
   // Calls `task` on this shard once the journal has everything that was changed so far, as durably
   // as appendfsync demands. It does not wait for other nodes.
@@ -136,7 +133,7 @@ class ShardCoordinator {
     runtime::Task task;
   };
 
-  // It waits for its replica sets one after the other, in the queue of the lowest that is left.
+  // A task of after_turn_in(). It moves through the queues of its replica sets, lowest bit first.
   struct SetWaiter {
     uint64_t position = 0;
     ReplicaSets sets = 0;
@@ -152,7 +149,7 @@ class ShardCoordinator {
   std::vector<ShardCoordinator*> shards_;
   std::deque<DeferredReply> deferred_replies_;
   std::array<std::list<SetWaiter>, kReplicaSetBits> set_waiters_;
-  ReplicaSets awaited_sets_ = 0;  // those whose queues are not empty
+  ReplicaSets awaited_sets_ = 0;  // the replica sets whose queues are not empty
   using Waiters = std::deque<std::pair<uint64_t, runtime::Task>>;  // ordered by journal position
   void release(Waiters& waiters, uint64_t position);
   Waiters journal_waiters_, sync_waiters_;

@@ -54,8 +54,8 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
     work();
     visit->changed = shard.store().log().end_part() || visit->changed;
   }
-  // Makes the origin's changes since that ChangeLog::mark() a part of the transaction.
-  // REQUIRES: all slots are locked, and the mark is of this turn.
+  // Adds the origin shard's changes since `mark` (ChangeLog::mark()) to the transaction. REQUIRES:
+  // all slots are locked, and the mark was taken in this turn.
   void adopt_changes_since(uint64_t mark);
   // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();
@@ -76,7 +76,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
     SlotLockTable::KeyIds kept;  // after keep_keys(), these are locked instead of the slots
   };
 
-  // Runs on the thread of `from`.
+  // Locks the slots on the next shard. It runs on the thread of `from`.
   void visit_next(ShardCoordinator& from);
   void arrive(Visit& visit);
   void acquire_next(Visit& visit);

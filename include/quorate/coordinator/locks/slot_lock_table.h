@@ -8,7 +8,7 @@
 // Transactions lock slots in the order (shard, slot), so they cannot deadlock.
 //
 // A long transaction, and every transaction in a cluster, releases its slots once it has them and
-// keeps locks on its keys only. Waiters for those keep their order. Each database other than 0 is a
+// keeps locks on its keys only. So it does not block a whole database: each one other than 0 is a
 // single slot.
 //
 // A transaction whose keys are not known in advance locks all slots at once. It waits until every
@@ -45,8 +45,8 @@ class SlotLockTable {
   // Runs `command` when the key is no longer locked. The command may call enter().
   void wait(const object::Key& key, runtime::Task command);
 
-  // arrive() calls `admitted` when the transaction may start to acquire() its slots, one at a time.
-  // The transaction calls depart() after releasing them. An extended stay lasts many turns.
+  // arrive() registers a transaction, and calls `admitted` when it may acquire() its slots, one at
+  // a time. It calls depart() after releasing them. `extended` is for one that lasts many turns.
   enum class Stay : uint8_t { brief, extended };
   void arrive(runtime::Task admitted, Stay stay = Stay::brief);
   void depart(Stay stay = Stay::brief);
@@ -106,13 +106,13 @@ class SlotLockTable {
 
   std::unordered_map<uint16_t, SlotState> slots_;
   boost::unordered_flat_map<uint64_t, KeyLock> key_locks_;  // by Key::id()
-  // The state of the lock on all slots.
+  // The following members implement the lock on all slots.
   unsigned inside_ = 0;        // commands in flight, and transactions that have arrived
-  unsigned transactions_ = 0;  // only those transactions
+  unsigned transactions_ = 0;  // the transactions among them
   bool all_locked_ = false;
   bool granting_arrivals_ = false;
   std::deque<Waiting> arrivals_;
-  unsigned long_inside_ = 0;  // those of the transactions whose stay is extended
+  unsigned long_inside_ = 0;  // the transactions among them that are Stay::extended
   bool blocks_all_ = false;   // caches should_block_all(); also set when grant_arrivals() begins
 };
 

@@ -3,10 +3,10 @@
 // request").
 //
 // check() sends the key's digest to R - 1 other replicas, the slot's coordinator first. If a
-// replica differs, both sides merge the other's versions before the check ends (read repair;
-// sending the local state is called write-back). So any later read, at any node, finds at least
-// what this command saw. If a replica is late or silent, a hedged request goes to the next one
-// (response_times.h). If too few replicas respond, the check fails and the command must not run.
+// replica differs, both sides merge the other's versions before the check ends (read repair). So
+// any later read, at any node, finds at least what this command saw. If a replica is late or
+// silent, a hedged request goes to the next one (response_times.h). If too few replicas respond,
+// the check fails and the command must not run.
 //
 // The response of a replica that is behind (catch_up.h) does not count if another healthy replica
 // can be added. If this node is behind, it reads from all healthy replicas. Thread: the shard's.
@@ -37,7 +37,7 @@ namespace quorate::coordinator {
 struct QuorumReadSettings {
   // A request fails after this long, or as soon as its replica is no longer healthy.
   uint64_t response_timeout_us = 5'000'000;
-  // A response of this size gets no further key states. The remaining keys are requested again.
+  // Once a response has this size, no further differing keys are added. They are requested again.
   size_t states_bytes_max = size_t{64} << 20;
 };
 
@@ -72,8 +72,7 @@ class QuorumReads {
   void check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done);
   // Sends the turn's requests, one batch per replica.
   void end_turn();
-  // Whether two copies make a write quorum, so that a value on this node and one other
-  // needs no further write-back.
+  // Whether W is at most 2, so that a value on this node and one other needs no more read repair.
   bool two_copies_are_quorum() const { return view_->quorum().write <= 2; }
 
   const Statistics& statistics() const { return statistics_; }

@@ -6,12 +6,11 @@
 // the holder lacks, unless the holder knows that the key is pending.
 // - This node's changes commit only when every holder has applied them (WriteQuorumTracker).
 // - An intent names the keys that a distributed transaction will change.
-// - Any other change of the slot revokes the leases, and this node is fenced() until they end.
+// - Any other change of the slot revokes the leases, and this node stops until they end (fenced()).
 //
-// Holders are notified up to which turn everything has committed. A turn that timed out counts as
-// committed here once all holders have it. A term identifies one uninterrupted lease; it ends when
-// it expires, or when the holder confirms that it has given it up. Thread: the shard's. Units:
-// microseconds.
+// Holders are told up to which turn everything has committed, or has timed out and reached all of
+// them. A `term` here is not an election term: it numbers one uninterrupted lease, until that
+// expires or the holder gives it up. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -48,7 +47,7 @@ inline bool allows_read_leases(const cluster::ClusterView& view) {
          !view.is_moving();
 }
 
-// The objects that both sides of the protocol use. REQUIRES: they outlive both.
+// The objects that the grantor and the holder use. REQUIRES: they outlive both.
 struct ReadLeaseParts {
   runtime::Loop& loop;
   runtime::Random& random;
@@ -69,16 +68,16 @@ class ReadLeaseGrantor {
   ReadLeaseGrantor(const ReadLeaseGrantor&) = delete;
   ReadLeaseGrantor& operator=(const ReadLeaseGrantor&) = delete;
 
-  // The first view fences the node, because its previous incarnation may have granted leases.
+  // The first view revokes the leases that this node may have granted before it restarted.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   void set_enabled(bool enabled);
   // REQUIRES: called after the turn's changes were sent.
   void end_turn();
 
-  // The slot has changed other than by a turn of this node.
+  // Revokes the leases on a slot that a repair or another node's write has changed.
   void merged(uint16_t slot);
-  // While this is true a holder may lack something that is here. The node must then run no command,
-  // cast no vote, and acknowledge nothing.
+  // Whether this node waits for revoked leases to end. A holder may then lack a change that is
+  // here, so the node must run no command, cast no vote, and acknowledge nothing.
   bool fenced() const { return fenced_; }
   // Runs `task` when the node is not fenced and all holders have the turn; at once if that is so.
   void after_holders(uint64_t turn, runtime::Task task);
@@ -94,7 +93,7 @@ class ReadLeaseGrantor {
     uint64_t term = 0;
     object::SlotSet slots;
     bool revoked = false;   // the revocation is sent, but not confirmed yet
-    uint64_t notified = 0;  // the highest committed number that it was sent
+    uint64_t notified = 0;  // the last committed turn that the holder was told of
     std::unique_ptr<runtime::Timer> expiry, retry;
   };
   struct Waiter {
@@ -112,7 +111,6 @@ class ReadLeaseGrantor {
   void revoke_all();
   void fence();
   void send_revocation(const object::NodeId& node, uint64_t term);
-  // Null unless the node holds a lease of that term.
   Holder* find(const object::NodeId& node, uint64_t term);
   void end_term(const object::NodeId& node);
   uint64_t committed() const {

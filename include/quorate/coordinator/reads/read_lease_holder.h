@@ -3,8 +3,8 @@
 // renews it ten times a second. Under the lease it reads its own copy, without a quorum.
 //
 // Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
-// - A granted slot is held once the grant's sequence number has committed and the clocks agree.
-// - A key is pending from a change until the coordinator reports its commit.
+// - A slot is held once all turns before the grant have committed and the version vectors agree.
+// - A key is pending, and not read here, from a change until the leader reports its commit.
 // - A slot is dropped when it changes in any other way, or gets another coordinator.
 //
 // Thread: the shard's. Units: microseconds.
@@ -52,11 +52,11 @@ class ReadLeaseHolder {
   // Whether the slot's coordinator has granted a lease that is still valid, on any of its slots.
   bool has_lease_from_coordinator(uint16_t slot) const;
 
-  // A message of changes has come from a coordinator.
+  // Takes note of the commit that the leader reports with a message of changes.
   void received(const object::NodeId& from, const LeaseStamp& stamp);
-  // Makes the key pending, if the change belongs to a lease's stream. Returns whether it does.
+  // Returns true, and marks the key as pending, if the change comes from a leader under its lease.
   bool note_change(const object::Change& change, uint64_t key_hash, const ChangeSender& from);
-  // The slot has changed in any other way.
+  // Drops the lease on a slot that has changed otherwise, for example by a repair.
   void merged(uint16_t slot);
 
   // The number of slots that may be read now.

@@ -1,12 +1,11 @@
 // UseReports notifies the other replicas of a key that it was used here, so that LRU and LFU
 // eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
 //
-// Under LRU and LFU all replicas get the reports, because any of them may choose the key as a
-// victim, or be the coordinator after a failover. So do the coordinators of linked caches, whose
-// evictions remove the key here too. Reports are best effort, and a lost one is not sent again.
+// Under LRU and LFU all replicas get the reports, because any of them may choose the key for
+// eviction. So do the leaders in linked regions, whose evictions remove the key here too. Reports
+// are best effort, and a lost one is not sent again.
 //
-// Thread: the shard's. See
-// docs/internals/eviction.md, "In a cluster".
+// Thread: the shard's. See docs/internals/eviction.md, "In a cluster".
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -36,7 +35,7 @@ class UseReports final : private storage::UseObserver {
  public:
   // A batch is sent this long after its first use, and has each key once.
   static constexpr uint64_t kBatchUs = 50'000;
-  // Up to this many keys of a batch are reported on every use, and the others once per period.
+  // The first so many keys of a batch are reported on every use, further keys only once a period.
   static constexpr size_t kPromptKeys = 512;
   // Longer keys are not reported.
   static constexpr size_t kKeyBytesMax = size_t{64} << 10;
@@ -57,8 +56,7 @@ class UseReports final : private storage::UseObserver {
     uint64_t uses = 0;
     uint16_t slot = 0;
     uint32_t location = 0;
-    bool is_for_all =
-        false;  // Without eviction only the coordinator needs it, for OBJECT IDLETIME.
+    bool is_for_all = false;  // If false, only the leader gets it, for OBJECT IDLETIME.
   };
 
   // storage::UseObserver

@@ -18,17 +18,17 @@ class LinkedRegions {
 
   // The shard has applied a new view of its cluster.
   virtual void view_changed() = 0;
-  // The slot has merged a new change from another node of this region.
+  // Reports that the slot has received a new change from another node of this region.
   virtual void merged(uint16_t slot) = 0;
-  // Collects one entry of a request of UseReports for the slot's coordinators in other regions.
-  // REQUIRES: send_uses() follows in the same task.
+  // Queues an encoded UseReport for the slot's leaders in other regions. REQUIRES: send_uses()
+  // follows in the same task.
   virtual void report_use(uint16_t slot, std::string_view report) = 0;
   virtual void send_uses() = 0;
   // Whether a linked region has announced a data format before `format` (cluster/data_format.h).
   virtual bool any_predates(uint64_t format) const = 0;
 
-  // confirm() finds the slots whose tombstones no other region needs any longer: each region has
-  // the clock on disk, and all that it changed before that has arrived here. REQUIRES: the slots
+  // confirm() finds the slots whose tombstones may be purged: every other region has the given
+  // version vector on disk, and its own earlier changes have arrived here. REQUIRES: the slots
   // ascend, and there are at most repair::kComparedSlotsMax.
   using Confirmed = std::move_only_function<void(const object::SlotSet&)>;
   virtual void confirm(const std::vector<repair::SlotClock>& slots, Confirmed done) = 0;

@@ -4,12 +4,11 @@
 //
 // For each slot it first checks that the other members have on disk everything that the local slot
 // clock covers. All members must be healthy, because one that is down may still have a removed key,
-// or may need the local data. Only a superseded member is not waited for, because it never returns
-// with its data. Tombstones also wait for all linked regions, but not for a joining node.
+// or may need the local data. The exception is a member that has to restart empty
+// (superseded_member.h). Tombstones also wait for all linked regions, but not for a joining node.
 //
-// A cache evicts a key for each one that it stores, and keeps the tombstones in memory. So it runs
-// a second series of rounds, for tombstones only, whose pace follows the rate of changes. Thread:
-// the shard's.
+// A full cache leaves a tombstone in memory for each key that it stores. So it also runs faster
+// rounds for tombstones only, whose pace follows the rate of changes. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -63,8 +62,7 @@ class SlotSweep {
     std::vector<repair::SlotClock> noted = {};  // the slots and clocks of the next round
     std::weak_ptr<Round> round = {};            // the last round; expired once it has ended
   };
-  // A slot is not worth scanning if it has fewer than `tombstones` tombstones, or fewer than one
-  // per `entries_per_tombstone` entries.
+  // A slot is scanned only if it has this many tombstones, and one per so many entries.
   struct Threshold {
     uint64_t tombstones = 0, entries_per_tombstone = 0;
   };
@@ -98,10 +96,9 @@ class SlotSweep {
   std::shared_ptr<const cluster::ClusterView> view_;
   LinkedRegions* regions_ = nullptr;
   Series regular_, cache_, damaged_;
-  uint64_t cache_changes_ = 0;    // the store's count at the last tick
+  uint64_t cache_changes_ = 0;    // the store's count of changes at the last tick
   uint64_t cache_slots_due_ = 0;  // how many slots are due to be checked
-  // The delay between noting a round's clocks and sending them, which lets the replicas get the
-  // changes.
+  // A round waits this long after recording its version vectors, so that replicas can catch up.
   unsigned cache_delay_ticks_ = 1, cache_waited_ticks_ = 0;
   // The result of a slot's last sweep.
   struct Swept {

@@ -4,10 +4,9 @@
 // While the stage is `copying`, the shard pulls the slots that it will gain. It repeats that in
 // rounds, because clients wait in the handover for whatever the last round has missed.
 //
-// In the handover it waits until it is complete in the groups of the new ring, which gives it all
-// strict changes. For the loose ones it then pulls each slot whose replicas or quorums have changed
-// from the previous replicas. If W was no majority, at least N - W + 1 of them must respond, or all
-// that are not given up.
+// In the handover it first waits for the elections of the new groups, which bring it every write
+// that had a majority. For the other writes it then pulls each slot whose replicas or quorums have
+// changed. If W was no majority, N - W + 1 previous replicas must respond, or all that remain.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -29,8 +28,7 @@ namespace quorate::coordinator {
 class SlotTransfer {
  public:
   static constexpr uint64_t kRetryUs = 200'000;
-  // A learner has caught up when a round takes no longer than this, or is hardly shorter than the
-  // round before.
+  // A learner has caught up when a round is this short, or hardly shorter than the one before.
   static constexpr uint64_t kCaughtUpUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 

@@ -33,8 +33,7 @@ class CatchUp {
     using Response = State;
 
     bool has_round = false;
-    // It identifies the gap in replication, so that an earlier catch-up is not mistaken for this
-    // one.
+    // Identifies this catch-up, so that the success of an earlier one is not mistaken for it.
     uint64_t round = 0;
 
     void fields(this auto& self, auto& io) {
@@ -57,9 +56,9 @@ class CatchUp {
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // Whether the first round with the node since this process started has succeeded.
   bool has_met(const object::NodeId& node) const;
-  // Whether the first round with some healthy member that is not joining has not succeeded yet.
+  // Whether this node has yet to catch up with some healthy member, not counting joining ones.
   bool behind() const { return behind_; }
-  // A slot counts once for each node that it is pulled from.
+  // In the progress, a slot counts once for each node that it is pulled from.
   runtime::ProgressStats progress() const { return progress_.stats(); }
 
  private:

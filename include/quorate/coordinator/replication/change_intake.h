@@ -2,13 +2,12 @@
 //
 // Changes commute, so one that has to wait does not delay the rest of its batch. A change waits
 // - until its key is loaded into memory and is not locked;
-// - if it is a flush that does not cover all local keys, until all keys of its slot and database
-//   are loaded. Such flushes run one at a time, so that at most one slot is pinned in memory for
-//   them.
+// - if it is a flush that spares some local keys, until all keys of its slot and database are
+//   loaded. Such flushes run one at a time, so that they pin at most one slot in memory.
 //
-// Changes from another region become visible as they are applied, so these keep their order within
-// each slot instead (keep_slot_order). The turns of an elected coordinator keep their order
-// entirely, and each is applied at once (apply_whole).
+// Two kinds of batch keep their order. Those from another region keep it within each slot, because
+// they are visible at once (keep_slot_order). A leader's turns (Raft's log entries) keep it
+// entirely, and each is applied atomically (apply_whole).
 //
 // Thread: the shard's.
 #pragma once
@@ -32,8 +31,8 @@ class ChangeIntake {
   using OnApplied = std::function<void(const object::Change&, uint64_t key_hash,
                                        const ChangeSender& from, bool is_new)>;
 
-  // `on_applied` is called for every applied change, even one that the store had already.
-  // REQUIRES: the coordinator and the directory outlive it.
+  // `on_applied` is called for every applied change, even one that the store had already. REQUIRES:
+  // the first two arguments outlive it.
   ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, OnApplied on_applied);
   ~ChangeIntake();
 
@@ -47,10 +46,10 @@ class ChangeIntake {
 
   // Applies the batch, and calls `done` when the journal has all of it, or when it has failed.
   void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
-  // The same, but all changes are applied in one turn, after the earlier batches of this kind.
-  // `accept` is called just before that. If it returns false, nothing is applied and `done` is not
-  // called. `finish` is called after the last change, and what it writes is in the same journal
-  // batch. If a new expiry lacks its base, nothing is applied, and it ends with Applied::later.
+  // Like apply_batch(), but applies all changes atomically, after earlier batches of this kind.
+  // `accept` runs just before and may veto that, in which case `done` is not called. `finish` runs
+  // just after, in the same journal batch. If a change of a TTL omits a value that this replica
+  // lacks, nothing is applied and the result is Applied::later.
   using Accept = std::move_only_function<bool()>;
   using Finish = std::move_only_function<runtime::Status()>;
   void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done,

@@ -38,7 +38,6 @@ struct ClusterStats : ElectionStats {
   runtime::ProgressStats moving, catching_up, repair;
   std::vector<Peer> peers;
 
-  // Adds the statistics of another shard.
   void add(const ClusterStats& other);
 };
 

@@ -12,7 +12,7 @@ class CommitLatency {
  public:
   // Call it for each turn, in the order of their numbers.
   void note_opened(uint64_t now_us) { opened_us_.push_back(now_us); }
-  // The turns before this one no longer wait.
+  // Records the latency of the turns before this one, which have committed or timed out.
   void note_resolved(uint64_t first_pending_turn, uint64_t now_us) {
     for (; !opened_us_.empty() && first_opened_ < first_pending_turn; ++first_opened_) {
       histogram_.record(now_us - opened_us_.front());

@@ -2,9 +2,8 @@
 // with a W of their own, and WAIT (docs/internals/cluster.md, "Per-connection quorums and WAIT").
 //
 // A waiter names slots, a turn, and how many other replicas must have stored the slots' changes up
-// to that turn. WriteQuorumTracker::is_committed decides whether they have. The waiter is called
-// exactly once: when they have, or when its timeout passes. An acknowledgement only checks the
-// waiters of the turns that it covers. Thread: the shard's. Units: microseconds.
+// to that turn. It is called exactly once: when they have, or when its timeout passes. Thread: the
+// shard's. Units: microseconds.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -38,7 +37,7 @@ class CopyWaits {
     object::SlotSet slots;
     unsigned wanted = 0;      // the response is delayed while there are fewer copies
     uint64_t timeout_us = 0;  // the limit of that delay
-    bool in_term = false;     // The writes may be those of an earlier coordinator.
+    bool in_term = false;     // Count only replicas that also have earlier leaders' writes.
 
     void fields(this auto& self, auto& io) {
       io(wire::with_flags(self.wanted, wire::Flag{self.in_term, 128}),

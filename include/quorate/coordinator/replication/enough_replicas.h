@@ -1,5 +1,5 @@
-// These checks refuse a write before it changes anything, if it could not reach its quorum at any
-// node. Their error has the code no_quorum. Thread: any.
+// These checks refuse a write before it changes anything, if fewer than W replicas are healthy.
+// Their error has the code no_quorum. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace quorate::coordinator {
 
-// `of` is what the error calls the slot.
+// `of` names the slot in the error text, for example "the key".
 runtime::Status enough_replicas(const cluster::ClusterView& view, uint16_t slot, unsigned write,
                                 std::string_view of);
 // Checks each slot against the cluster's W.

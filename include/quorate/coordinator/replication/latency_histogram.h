@@ -54,8 +54,7 @@ class LatencyHistogram {
   static constexpr int kBits = 32;
   static constexpr uint64_t kMaxUs = (uint64_t{1} << kBits) - 1;
 
-  // Below eight each value has a bucket of its own; above, the highest bit chooses the row and the
-  // next three the bucket in it.
+  // Values below 8 have a bucket each. Above, the highest four bits of a value select its bucket.
   static size_t bucket_of(uint64_t us) {
     if (us < kSub) return static_cast<size_t>(us);
     const int shift = std::bit_width(us) - 1 - kSubBits;

@@ -10,21 +10,21 @@
 
 namespace quorate::coordinator {
 
-// Accompanies the changes of a turn to a replica that holds a read lease.
+// The leader sends this with a turn's changes to a replica that holds a read lease.
 struct LeaseStamp {
   uint64_t term = 0;       // identifies the lease; 0 if the receiver holds none
   uint64_t sequence = 0;   // the number of the turn
-  uint64_t committed = 0;  // everything up to this number has committed or timed out
+  uint64_t committed = 0;  // All turns up to this one have committed or timed out.
 
   friend bool operator==(const LeaseStamp&, const LeaseStamp&) = default;
 };
 
 struct ChangeSender {
   object::NodeId node{};
-  // True for anti-entropy and read repair, false for a new change of the sender.
+  // True for anti-entropy and read repair, and also with `is_elected`. False for other new changes.
   bool repairs = false;
   LeaseStamp stamp = {};
-  bool is_elected = false;  // The changes are a turn of a term, which this replica has accepted.
+  bool is_elected = false;  // The sender is a leader, and this replica has accepted its ballot.
 };
 
 class ReadLeaseObserver {
@@ -36,7 +36,7 @@ class ReadLeaseObserver {
   // A change of another node was applied. `is_new` is false if the store had it already.
   virtual void applied(const object::Change& change, uint64_t key_hash, const ChangeSender& from,
                        bool is_new) = 0;
-  // Runs `task` once no lease holder lacks a merged change, or an own change up to the turn.
+  // Runs `task` once all lease holders have the turns up to `turn`, and revoked leases have ended.
   virtual void after_holders(uint64_t turn, runtime::Task task) = 0;
 };
 

@@ -24,7 +24,7 @@ class ReplicaLag {
     if (now_us >= late_since_us_ + kToleratedUs) slow_until_us_ = now_us + kPenaltyUs;
   }
 
-  // `overtaken_us` is the same for the oldest turn that the replica has not acknowledged.
+  // Here `overtaken_us` refers to the oldest turn that the replica has not acknowledged.
   bool is_slow(uint64_t overtaken_us, uint64_t now_us) const {
     return now_us < slow_until_us_ || (overtaken_us != 0 && now_us >= overtaken_us + kToleratedUs);
   }

@@ -1,7 +1,7 @@
 // ReplicaMap says, for each slot, which other nodes get this node's changes and how many of them
 // make a write quorum. It is computed from a ClusterView (docs/internals/cluster.md).
 //
-// Slots with the same other replicas form a group. Thread: any; a map is immutable.
+// A Group here is the slots with the same replicas, not an election group. Thread: any.
 #pragma once
 
 #include <algorithm>
@@ -25,7 +25,7 @@ struct ReplicaMap {
   struct Requirement {
     boost::container::small_vector<Peer, 4> peers;
     unsigned needed = 0;                 // W - 1 if the local copy counts
-    ReplicaSets sets = kAllReplicaSets;  // Their replies wait for it.
+    ReplicaSets sets = kAllReplicaSets;  // Replies about these replica sets wait for this quorum.
 
     friend bool operator==(const Requirement&, const Requirement&) = default;
   };
@@ -46,8 +46,8 @@ struct ReplicaMap {
   std::vector<bool> down;             // indexed by Peer; true if the node is not healthy
   std::vector<Group> groups;
   std::vector<uint16_t> group_of_slot;  // kNoGroup if this node is not a replica of the slot
-  // The group for the sloppy keys of each slot in which this node is the first stand-in
-  // (ClusterView::stand_ins). kNoGroup means that they go where the slot's other keys go.
+  // For each slot in which this node is the first stand-in, the group that gets its sloppy keys
+  // (ClusterView::stand_ins). Otherwise kNoGroup, and they go where the slot's other keys go.
   std::vector<uint16_t> sloppy_group_of_slot;
   std::shared_ptr<const cluster::ClusterView> view;  // null if no slot has a sloppy group
 
@@ -62,7 +62,6 @@ struct ReplicaMap {
     return sloppy == kNoGroup ? group_of_slot[slot] : sloppy;
   }
 
-  // Builds the map for the view, with the cluster's W.
   static std::shared_ptr<const ReplicaMap> of(std::shared_ptr<const cluster::ClusterView> view);
 
  private:

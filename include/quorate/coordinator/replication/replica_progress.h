@@ -69,7 +69,7 @@ class ReplicaProgress {
     missed_to_ = last_turn;
     state_ = State::catching_up;
   }
-  // The replica has refused the turn for good.
+  // Records that the replica has refused the turn, which will not be sent again.
   void miss(uint64_t turn) {
     QUORATE_ASSERT(state_ != State::probing);
     missed_from_ = has_missed_turns() ? std::min(missed_from_, turn) : turn;

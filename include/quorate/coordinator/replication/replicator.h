@@ -1,10 +1,10 @@
 // Replicator sends the changes that a shard makes to the other replicas of their slots
 // (docs/internals/cluster.md, "A request"). Its ChangeReceiver applies those of other nodes.
 //
-// Once the local journal has the changes of a turn, they go to each replica in one message
-// (change_message.h). A replica acknowledges the message when its own journal has all of it. On
-// both sides that means as durably as appendfsync demands. Replicator reports each acknowledgement
-// to WriteQuorumTracker, which decides whether the turn is committed.
+// A turn is one pass of the event loop, and plays the part of a Raft log entry. Once the local
+// journal has its changes, they go to each replica in one message (change_message.h). A replica
+// acknowledges when its own journal has them, as durably as appendfsync demands. WriteQuorumTracker
+// counts the acknowledgements and decides whether the turn is committed.
 //
 // An unacknowledged message is sent again when the connection is back; applying a change is
 // idempotent. A replica with more than `unacknowledged_bytes_max` in its queue falls behind: it is
@@ -82,10 +82,11 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   //   malformed   The replica cannot decode them.
   //   later       It could not apply them now; the sender retries.
   //   superseded  It has promised a higher ballot than that of the turn, and applied nothing.
-  //   lacks_base  Like `later`, but the message omits values, which the replica may never get.
+  //   lacks_base  Like `later`, but a change of a TTL omits a value that the replica may lack.
   // The values 3 and 4 are retired.
   enum class Verdict : uint8_t { applied, malformed, later, superseded = 5, lacks_base };
-  // Whether an election may discard the changes that this node makes.
+  // Whether this node's changes need a majority (strict), do not (loose), or follow their W. An
+  // election may discard only strict ones.
   enum class Treatment : uint8_t { by_quorum, loose, strict };
 
   struct Parts {
@@ -108,15 +109,15 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // Sets the replicas for changes made from now on. Pending turns keep their quorums.
   void set_map(std::shared_ptr<const ReplicaMap> map);
 
-  // Sends the turn to the slot's replicas and waits for their quorum and for a majority, even if
-  // it has no changes. Its headers will have about so many more bytes, which is not 0.
+  // Sends the current turn to the slot's replicas even if it has no changes, and makes it need a
+  // majority as well as W copies. `bytes` estimates what its headers grow by, and is not 0.
   void send_turn(uint16_t slot, size_t bytes);
   // Whether a local change in the slot may still lack its quorum.
   bool has_pending_changes(uint16_t slot) const {
     return turn_of_slot_[slot] >= tracker_.first_pending_turn() &&
            turn_of_slot_[slot] >= first_pending_turn(slot);
   }
-  // Replies about the slot wait for the turns from this one on.
+  // Returns the first uncommitted turn for which a reply about the slot must wait.
   uint64_t first_pending_turn(uint16_t slot) const {
     return tracker_.first_pending_turn_in(tracker_.set_of_slot(slot));
   }
@@ -128,8 +129,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   InSyncList& in_sync() { return in_sync_; }
   // REQUIRES: they outlive all messages.
   void set_elections(Elections& elections) { elections_ = &elections; }
-  // It applies to the changes from now on. REQUIRES: a turn with strict ones is sent with
-  // send_turn() if the cluster's writes are loose.
+  // Sets the treatment of later changes. REQUIRES: if the cluster's W is no majority, a turn with
+  // strict changes is sent with send_turn().
   void set_treatment(Treatment treatment) { treatment_ = treatment; }
   // Keeps elections from discarding a change that was merged without ChangeReceiver.
   void protect(const object::Change& change);
@@ -154,10 +155,10 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   uint64_t pending_from() const override { return tracker_.pending_from(); }
   uint64_t pending_in(ReplicaSets set) const override { return tracker_.pending_in(set); }
 
-  // This is how anti-entropy and read repair use the replica.
+  // Returns the interface through which anti-entropy and read repair apply changes here.
   repair::ReplicaAccess& access() const;
   ChangeIntake& intake() const;
-  // Whether this replica's state of the key may count in the node's quorum read.
+  // Whether this replica's copy of the key may count in a quorum read by `reader`.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
 
   ActorDirectory& directory() const { return parts_.directory; }
@@ -175,12 +176,11 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // replica that is down, is being probed, or has acknowledged nothing for stalled_us is ignored:
   // it should fall behind rather than delay the writes.
   bool send_window_open(uint16_t slot) const;
-  // Sets the callback for the first acknowledgement after send_window_open() has returned false. A
-  // new map may open the window, too, without this callback.
+  // Sets the callback for the first acknowledgement after send_window_open() has returned false. It
+  // is not called if set_map() opens the window.
   void on_send_window_open(std::function<void()> callback) {
     on_send_window_open_ = std::move(callback);
   }
-  // Tells the node to catch up with this one, and repeats that until it has done so.
   void offer(const object::NodeId& node);
   // Whether the node missed changes that will not be sent again, and has not caught up since.
   bool behind(const object::NodeId& node) const { return stats_of(node).behind; }
@@ -208,8 +208,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   bool has_delivered_earlier_incarnations() const;
   // Sends all replicas their turns without delay, because a client waits for them.
   void hurry_copies();
-  // Counts the healthy replicas that have this node's turn. With `in_term` they must also have the
-  // changes of the slot's earlier coordinators.
+  // Counts the healthy replicas of the slot that have stored the turn. With `in_term`, a replica
+  // counts only if it also has the writes of earlier leaders.
   unsigned live_copies(uint16_t slot, uint64_t turn, bool in_term) const;
   // Picks one of the slots for each distinct set of replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
@@ -241,7 +241,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     bool lacked_base = false;   // The replica has responded to it with Verdict::lacks_base.
     uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
     TurnTerms terms = {};
-    std::vector<object::Splice> splices = {};  // of the body
+    std::vector<object::Splice> splices = {};  // large values that are sent with the body, uncopied
 
     object::SplicedBytes bytes() const { return {body, splices}; }
   };
@@ -252,14 +252,14 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     object::NodeId id{};
     ReplicaProgress& progress;     // its state; owned by the tracker
     object::ChangeWriter changes;  // the changes of the current turn
-    size_t header_bytes = 0;  // It gets the current turn even without changes unless this is 0.
-    // Ordered by turn. The first message is unacknowledged, and progress knows its turn.
+    size_t header_bytes = 0;       // If this is not 0, the peer gets the turn even without changes.
+    // The messages in the order of their turns, from the first unacknowledged one on.
     std::deque<Message> queue;
     size_t queued_bytes = 0, queued_weight = 0;
-    size_t open_calls = 0;         // also those of messages that are no longer queued
+    size_t open_calls = 0;         // includes the calls of messages that were dropped
     uint64_t acknowledged_us = 0;  // the time of its last acknowledgement
     ReplicaLag lag;
-    // Catch-up rounds run in every state. Responses that belong to another round are ignored.
+    // Identifies the current catch-up request, so that responses to earlier ones are ignored.
     uint64_t round = 0;
     unsigned requests = 0;  // sent in this round
     bool offered = false;   // offer() was called, and the node has not caught up since
@@ -316,14 +316,14 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
   uint64_t journaled_turn_ = 0;        // Later turns wait for the local sync.
   uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
-  uint64_t grace_ends_us_ = 0;         // No turn times out before this.
+  uint64_t grace_ends_us_ = 0;         // After a long command, no turn times out before this.
   std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed
   // By group: the copies that this turn needs, the local one included.
   std::vector<uint8_t> in_turn_;
-  // The requirements of changes that this turn made under earlier maps.
+  // The quorums that this turn's changes needed before set_map() replaced the map.
   std::vector<ReplicaMap::Requirement> quorums_before_;
   mutable uint64_t timed_out_delivered_ = 0;             // caches has_delivered_timed_out()
-  mutable bool earlier_incarnations_delivered_ = false;  // to all replicas, none being down
+  mutable bool earlier_incarnations_delivered_ = false;  // caches that all replicas have them
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
   LinkedRegions* regions_ = nullptr;

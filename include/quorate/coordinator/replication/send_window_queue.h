@@ -19,7 +19,6 @@ class SendWindowQueue {
   // REQUIRES: both outlive it.
   SendWindowQueue(runtime::Loop& loop, Replicator& replicator);
 
-  // Whether a write of the slot need not wait.
   bool is_open(uint16_t slot) const {
     return waiters_.empty() && replicator_.send_window_open(slot);
   }

@@ -1,6 +1,6 @@
-// TurnTerms are the terms that one message of a turn belongs to: one for each group that the turn
-// has changed and of which the receiver is a voter (docs/internals/elections.md). The receiver
-// accepts the message in all of them or in none.
+// TurnTerms lists the terms in which a leader sends one replication message. A turn may change
+// several groups, each with its own term, and the message names those in which the receiver is a
+// voter (docs/internals/elections.md). The receiver accepts it in all of them or in none.
 //
 // Thread: the shard's.
 #pragma once
@@ -27,10 +27,9 @@ class TurnTerms {
   TurnTerms(std::span<const OpenedTurn> turns, const object::NodeId& receiver, std::string& body);
 
   bool empty() const { return terms_.empty(); }
-  // Writes the terms' last committed turns into the body, before it is sent.
+  // Writes each term's commit index (its last committed turn) into the body, before it is sent.
   void update(std::string& body) const;
-  // Whether one of the terms has ended before the turn has committed in it, or its group has
-  // been replaced.
+  // Whether one of the terms ended before the turn committed, or a move has replaced its group.
   bool has_ended(uint64_t turn) const;
   void on_acknowledged(const object::NodeId& receiver, uint64_t turn) const;
   enum class Refusal : uint8_t { not_yet, superseded };
@@ -40,7 +39,7 @@ class TurnTerms {
   struct Term {
     Group* group = nullptr;
     std::shared_ptr<TermLog> log;
-    size_t offset = 0;  // that of its header in the body
+    size_t offset = 0;  // the position of the term's header in the body
   };
 
   boost::container::small_vector<Term, 1> terms_;

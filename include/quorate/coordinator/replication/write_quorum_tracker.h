@@ -3,7 +3,7 @@
 // the replicas' acknowledgements to it, and ShardCoordinator and CopyWaits only hold back replies
 // until it has an outcome. Under appendfsync always, replies also wait for the local fsync.
 //
-// The unit of commit is a turn: all changes that the shard made in one pass of its event loop. A
+// The unit of commit is a turn (Raft's log entry): all changes of one pass of the event loop. A
 // turn is opened once the local journal has it, and is then in one of three states:
 //
 //   pending    Replies that may show its changes must wait.
@@ -13,8 +13,8 @@
 //              is pointless. Its changes may be on some replicas, and may still commit or be
 //              discarded by an election, so the client gets -UNCERTAIN.
 //
-// A reply does not wait for the whole turn, but for its quorums and lease holders in the replica
-// sets of the reply's keys. So a failed node delays only the keys that it stores.
+// A reply waits only for the quorums and lease holders among the replicas of its own keys. So a
+// failed node delays only the keys that it stores.
 //
 // Invariants: turns leave the pending state in order, and never return to it. A turn stays pending
 // while a holder of a read lease lacks it, even after its deadline. A late acknowledgement does not
@@ -58,7 +58,7 @@ class WriteQuorumTracker {
   // Pending turns keep the requirements that they were opened with.
   void set_groups(std::shared_ptr<const ReplicaMap> map, std::vector<ReplicaMap::Group> groups);
   const std::vector<ReplicaMap::Group>& groups() const { return groups_; }
-  // Returns the bit of the group, or all bits if replies cannot be released separately.
+  // Returns the group's bit in ReplicaSets, or all bits if every reply waits for all groups.
   ReplicaSets set_of_group(uint16_t number) const {
     if (!is_divided_ || number == ReplicaMap::kNoGroup) return kAllReplicaSets;
     return ReplicaSets{1} << number % kReplicaSetBits;
@@ -68,8 +68,8 @@ class WriteQuorumTracker {
   }
   // Adds the peer if it is new. The reference stays valid as long as the tracker.
   ReplicaProgress& progress(Peer peer) { return replica(peer).progress; }
-  // A peer is down while the failure detector does not expect it to respond. A turn that another
-  // replica has rejected does not wait for it; any other turn does, until its deadline.
+  // Marks a peer as down, as the failure detector reports it. A turn still waits for such a peer
+  // until its deadline, unless another replica has rejected the turn.
   void set_down(Peer peer, bool down);
   bool is_down(Peer peer) const { return peer < replicas_.size() && replicas_[peer].down; }
   // Takes effect with the next update_holder_limit().
@@ -121,19 +121,19 @@ class WriteQuorumTracker {
   // The journal position at which the first pending turn begins, or kNothingPending. A change
   // before it is committed unless timed_out() says otherwise.
   uint64_t pending_from() const { return turns_.empty() ? kNothingPending : begin_; }
-  // Whether a change at a position in (after, end] has timed out. Only the last kRemembered runs of
-  // such turns are remembered.
+  // Whether a change at a journal position in (after, end] has timed out. Only the last kRemembered
+  // ranges of timed-out turns are remembered.
   bool timed_out(uint64_t after, uint64_t end, ReplicaSets sets = kAllReplicaSets) const;
-  // If no turn is pending, this is the number that the next turn will get.
+  // Returns the first pending turn, or the number of the next turn if none is pending.
   uint64_t first_pending_turn() const { return first_; }
-  // These are like first_pending_turn() and pending_from(), for a result of set_of_slot().
+  // Like first_pending_turn() and pending_from(), but only for one result of set_of_slot().
   uint64_t first_pending_turn_in(ReplicaSets set) const;
   uint64_t pending_in(ReplicaSets set) const;
   // The turn that was opened last, or 0 if none was.
   uint64_t last_turn() const { return first_ + turns_.size() - 1; }
   // Whether every holder of a read lease has all turns up to this one.
   bool holders_have(uint64_t turn) const { return turn < holder_limit_; }
-  // The last turn that has committed or timed out, and that all current holders have.
+  // The last turn that has committed or timed out, and that all holders of read leases have.
   uint64_t last_turn_readable_by_holders() const { return std::min(first_, holder_limit_) - 1; }
   uint64_t turns_timed_out() const { return turns_timed_out_; }
   // No turn after this one has timed out. It is 0 if none has at all.
@@ -144,8 +144,6 @@ class WriteQuorumTracker {
   // Whether all changes up to the turn have the needed copies, and are at all lease holders.
   bool is_committed(std::span<const Need> needs, uint64_t turn) const;
   // How many other replicas of the slot have stored all of this shard's changes up to the turn.
-  // While a member joins or leaves, the slot has two preference
-  // lists, and the one with fewer copies counts.
   unsigned copies(uint16_t slot, uint64_t turn) const;
 
  private:
@@ -170,11 +168,11 @@ class WriteQuorumTracker {
     // Empty once all requirements are met, or the turn has timed out.
     boost::container::small_vector<OpenQuorum, 2> quorums;
   };
-  // The state of one bit of ReplicaSets.
+  // The commit progress of one replica set.
   struct SetState {
     boost::container::small_vector<Peer, 4> peers;
-    mutable uint64_t first_pending = 0;  // No earlier turn is pending in it.
-    uint64_t timed_out_end = 0;          // No change behind this position has timed out in it.
+    mutable uint64_t first_pending = 0;  // No earlier turn is pending in this set.
+    uint64_t timed_out_end = 0;          // No change after this position has timed out in this set.
   };
   struct Range {
     uint64_t begin = 0, end = 0;
@@ -196,7 +194,7 @@ class WriteQuorumTracker {
   uint64_t holder_limit_ = UINT64_MAX;
   bool is_divided_ = false;
   std::array<SetState, kReplicaSetBits> sets_;
-  // The bits had other meanings up to this turn, so all replies wait for those turns.
+  // Up to this turn the replica sets were numbered differently, so all replies wait for it.
   uint64_t renumbered_turn_ = 0;
   std::deque<Range> timed_out_;
   uint64_t turns_timed_out_ = 0, last_timed_out_ = 0;

@@ -52,8 +52,8 @@ class KeyListener {
   virtual void lost(const object::Key& /*key*/, storage::Loss /*loss*/) {}
 };
 
-// Has the graphs that search derives from vector sets. The type itself lies below search, and needs
-// them for its RDB values. REQUIRES: the key exists and is a vector set.
+// VectorGraphs gives the vector set type the graphs that the module `search` builds, which it needs
+// for its RDB values. REQUIRES: the key exists and is a vector set.
 class VectorGraphs {
  public:
   // The neighbors of one element on each of its levels, from the lowest on. An element is known by
@@ -63,7 +63,7 @@ class VectorGraphs {
   virtual ~VectorGraphs() = default;
   // Starts to build the graph in the background, if the set is large and has none.
   virtual void prepare(const KeyRef& key) = 0;
-  // Calls prepare(), and returns whether links() would have to build a graph of its own.
+  // Calls prepare(), and returns whether the graph is unfinished, so that links() would be slow.
   virtual bool is_building(const KeyRef& key) = 0;
   // Returns the links of all elements by rank. It builds a graph first if there is none.
   virtual std::vector<Links> links(const KeyRef& key) = 0;
@@ -74,12 +74,12 @@ class KeySpace final : private storage::StoreSubscriber {
   KeySpace(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
 
-  // Says whether the writes of the next command may conflict. REQUIRES: if so, the store is
-  // replicated.
+  // Says whether the next command's writes may be concurrent with another node's, and must merge
+  // with them. REQUIRES: if so, the store is replicated.
   void set_may_conflict(bool may) { may_conflict_ = object::MayConflict{may}; }
   bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
-  // Whether an election would discard, and not merge, what another coordinator writes meanwhile.
+  // Whether this node is the only writer, because elections discard the writes of a rival leader.
   bool is_elected_writer() const { return has_elections_ && !may_conflict(); }
   void set_has_elections(bool has) { has_elections_ = has; }
 
@@ -105,12 +105,12 @@ class KeySpace final : private storage::StoreSubscriber {
     return text(state(ref), scratch);
   }
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
-  // The same for an element of any type. It joins the siblings of a bit set.
+  // Like text(), for an element of any type. The siblings of a bit set are combined by OR.
   std::string_view text_of(const storage::ElementView& element, std::string& scratch) const;
-  // A copy of an element has text_of(), preceded by these older siblings, from the oldest on. Only
-  // a stream needs any, because it joins the versions of its metadata.
+  // Returns the element's older siblings, oldest first, which a copy must get before text_of().
+  // Only the metadata of a stream has any, because its siblings are merged when it is read.
   std::vector<std::string> siblings_to_copy(const storage::ElementView& element) const;
-  // Like note_element(), but if `is_sibling`, the element keeps its other values.
+  // Like note_element(), but with `is_sibling` the value is added beside the element's others.
   void copy_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms,
                     bool is_sibling);
 
@@ -126,7 +126,7 @@ class KeySpace final : private storage::StoreSubscriber {
   void remove(KeyRef& ref);
   void set_expiry(KeyRef& ref, uint64_t expiry_ms);
   // Removes an expired collection that open() has only hidden, because another replica might have
-  // prolonged it.
+  // extended its TTL.
   void complete_expiry(KeyRef& ref) {
     if (ref.exists || !storage::is_visible(ref.entry)) [[likely]]
       return;
@@ -137,8 +137,8 @@ class KeySpace final : private storage::StoreSubscriber {
   // counts as 0.
   using Sum = std::expected<int64_t, object::CounterError>;
   Sum increment(KeyRef& ref, int64_t amount, std::string_view element = {});
-  // Writes the result of a fractional increment of the key or its element, whose expiry is
-  // `expiry_ms`. If the write may conflict, it is recorded as an increment where that is possible.
+  // Stores the result of a floating-point increment of the key or its element, with that expiry. If
+  // the write may conflict, it is recorded as an increment where possible, so that it merges.
   void put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
                std::string_view element = {});
 
@@ -163,9 +163,10 @@ class KeySpace final : private storage::StoreSubscriber {
   // result of its finish(). REQUIRES: the key exists, and its elements have no expiry.
   void begin_edits(KeyRef& ref);
   void end_edits(KeyRef& ref, storage::Entry* edited);
-  // Replaces all elements of a composite value with its root. The key keeps its expiry.
+  // Replaces all elements of a composite value, such as a JSON document, with one root element. The
+  // key keeps its expiry.
   void put_root(KeyRef& ref, std::string_view id, std::string_view payload);
-  // These two do not undo a concurrent removal of the element. REQUIRES: the element exists.
+  // These two change an element, but a concurrent removal wins. REQUIRES: the element exists.
   void set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms);
   void edit_element(KeyRef& ref, std::string_view id, std::string_view payload);
   // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least
@@ -179,8 +180,7 @@ class KeySpace final : private storage::StoreSubscriber {
   // that leave the visible value as it is, such as the metadata of a stream.
   void note_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void forget_element(KeyRef& ref, std::string_view id);
-  // If the store is replicated, returns a number for the key's next change that no other change of
-  // it has on any node. Otherwise returns 0.
+  // Returns a cluster-wide unique number for the key's next change, or 0 without replication.
   uint64_t mark_of_next(const KeyRef& ref) const {
     if (!store_.replicated()) return 0;
     return actors_.digest(store_.clocks().next(ref.key.slot));
@@ -188,12 +188,11 @@ class KeySpace final : private storage::StoreSubscriber {
 
   // Gives `to` the value and expiry of `from`, which exists. REQUIRES: `to` does not exist.
   void copy(const KeyRef& from, KeyRef& to);
-  // The same, and removes `from`.
+  // Like copy(), but also removes `from`.
   void rename(KeyRef& from, KeyRef& to);
 
   // ---- siblings
-  // Returns the key with all versions that a client may see, in the form that object.h calls "at
-  // rest".
+  // Returns the key with all versions that a client may see ("at rest" in object.h).
   object::Object object(const KeyRef& ref) const;
   // Returns the key's causal context on this node: the dots of its versions and of its last change,
   // and the dots that it has seen beyond its slot clock. A write with this context supersedes all
@@ -225,7 +224,7 @@ class KeySpace final : private storage::StoreSubscriber {
   void set_vector_graphs(VectorGraphs* graphs) { vector_graphs_ = graphs; }
 
   uint64_t now_ms() const { return store_.now_ms(); }
-  // Whatever expires at or before this time is gone.
+  // Keys and elements that expire at or before this time count as expired.
   uint64_t due_ms() const { return store_.due_ms(); }
   storage::ShardStore& store() { return store_; }
 

@@ -6,10 +6,9 @@
 //   …         the transaction's commands run
 //   end()     restores the keys that all other clients see
 //
-// A script has one such prepare step for each of its time slices and for each call to another node.
-// The work to resume a key must therefore not grow with the number of its changes, so the entry
-// that one step has built is kept for the next. Only a collection that was changed in place has its
-// changes replayed, until that has cost more than a copy, which is then kept.
+// A script repeats these steps for each time slice and each call to another node. So that begin()
+// stays cheap, the entry that one step has built is kept for the next. A collection that was
+// changed in place has its changes replayed instead, until a copy would have been cheaper.
 //
 // A key that gets a large value in pieces is *spilled*. Its further changes are not recorded,
 // because the transaction commits its final entry instead (dispatch/transactions/value_spill.h).
@@ -57,47 +56,47 @@ class PreparedChanges final : private storage::PrepareObserver {
     store_.preparer().begin(*this);
   }
   void end();
-  // Does the work of begin() and end() for a command that adds a piece of a large value to the key,
-  // and changes nothing else. Returns whether the key is spilled afterwards.
+  // Runs a command that only adds a piece of a large value to the key, between begin() and end().
+  // Returns whether the key is spilled afterwards.
   bool prepare_piece(const object::Key& key, const std::function<void()>& command);
-  // Whether the key is spilled, and further pieces could be added to it without the earlier ones.
+  // Whether the key is spilled, and its earlier pieces are not needed to add further ones.
   bool is_divisible(const object::Key& key) const;
-  // Frees the value that the transaction sees of a spilled key.
+  // Frees the memory of the pieces that a spilled key has received so far.
   void empty_spilled(const object::Key& key);
 
-  // Discards the changes in the database, whose keys appear absent from now on.
+  // Prepares a FLUSHDB: drops the changes in the database, and hides its keys from the transaction.
   void flush(uint16_t db);
   bool has_flushed() const { return !flushed_.empty(); }
   bool has_flushed(uint16_t db) const { return std::ranges::contains(flushed_, db); }
-  // Puts a change before all others for each flushed database that has keys in one of the slots. It
-  // removes what the slot has now. REQUIRES: each slot is given only once.
+  // Inserts the prepared flushes before all other changes, one for each slot and flushed database
+  // with keys. Each removes what the slot has now. REQUIRES: each slot is given only once.
   void add_flushes(std::span<const uint16_t> slots);
 
   bool empty() const { return changes_.empty() && flushed_.empty(); }
   // Returns the changes that were made since the last call.
   std::vector<SlotChanges> take_new();
-  // Does the same, but returns only their slots, with empty batches.
+  // Like take_new(), but returns only the slots, with empty batches.
   std::vector<SlotChanges> take_new_slots();
   const std::deque<object::OwnedChange>& all() const { return changes_; }
   // Returns all changes of the slots for which `is_selected` is true, in the order of the slots.
   std::vector<SlotChanges> encoded(const std::function<bool(uint16_t slot)>& is_selected) const;
   // Discards the changes, once they have been applied.
   void clear();
-  // The total cost of resuming keys: changes replayed, elements copied, and runs of dots added to
-  // slot clocks.
+  // The total work of restoring keys after begin(): changes replayed, elements copied, and runs of
+  // dots added to slot clocks.
   uint64_t resume_work() const { return resume_work_; }
 
  private:
   struct KeyState {
     boost::container::small_vector<size_t, 1>
-        changes;           // The indexes of the changes that `kept` lacks.
+        changes;           // The indexes of the changes that must be replayed on top of `kept`.
     uint64_t step = 0;     // The last prepare step that used the key.
     uint64_t applied = 0;  // The changes that were replayed in all steps.
     storage::OwnedEntry kept = nullptr;
     size_t bytes = 0;  // of its recorded changes
     bool is_spilled = false;
   };
-  // The dots of all kept entries of a slot. They are stored per slot because the dots of a single
+  // The dots of the entries in KeyState::kept. They are stored per slot, because those of a single
   // key would have a gap wherever another key was changed.
   struct SlotState {
     object::CausalContext dots;
@@ -122,7 +121,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   boost::unordered_flat_map<uint16_t, SlotState> slots_;
   std::vector<size_t> newly_kept_;  // Indexes of changes; used only during end().
   std::vector<uint16_t> flushed_;
-  std::vector<uint16_t> spilled_slots_;  // those with unrecorded changes since take_new_slots()
+  std::vector<uint16_t> spilled_slots_;  // the slots with spilled changes since take_new_slots()
   uint64_t steps_ = 0, resume_work_ = 0;
   size_t taken_ = 0;  // How many of the changes take_new() has returned.
 };

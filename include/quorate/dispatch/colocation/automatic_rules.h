@@ -1,6 +1,6 @@
 // AutomaticRules adds the colocation rules that no client has asked for: those of the directive
 // `colocate`, once after each start, and those for job queues under `auto-colocate`. It also warns
-// when the cluster outgrows its replicas while writes span slots. Thread: the shard's.
+// of multi-slot writes when the cluster gets more nodes than replicas. Thread: the shard's.
 #pragma once
 
 #include <cstdint>

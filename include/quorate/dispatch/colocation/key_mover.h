@@ -1,8 +1,8 @@
 // KeyMover makes requests wait while the colocation rules change, and moves each key before its
 // first use (docs/internals/colocation.md).
 //
-// No request writes an old copy once the keys are moving. So a key that has moved stays moved, and
-// any shard may remember that. Thread: the shard's.
+// No request writes to a key's old slot once keys are moving. So a key that has moved stays moved,
+// and any shard may remember that. Thread: the shard's.
 #pragma once
 
 #include <array>
@@ -30,10 +30,10 @@ class KeyMover {
 
   // Whether the caller may use the key without prepare().
   bool is_usable(const object::Key& key, Caller caller);
-  // Ends when it may use these keys, whose slots it must then compute again. A client also waits
-  // while the rules are closed. An error is the text of the client's reply.
+  // Moves the keys if necessary, after which the caller must compute their slots again. A client
+  // also waits while a change of the rules blocks requests. An error is the text of the reply.
   runtime::Async<runtime::Status> prepare(std::span<const object::Key> keys, Caller caller);
-  // The same for a call of a script, which may be about all keys.
+  // Like prepare(), for a command that a script calls, which may be one like KEYS or DBSIZE.
   runtime::Async<runtime::Status> prepare_call(const Request& call);
   // Moves the keys of a pipelined request together with those of the next prepare().
   void expect(std::span<const object::Key> keys);
@@ -52,7 +52,7 @@ class KeyMover {
   ShardEngine& engine_;
   uint64_t change_ = 0;  // `moved_` belongs to this change of the rules.
   std::array<boost::unordered_flat_set<uint64_t>, 2>
-      moved_;  // the hashes of keys, in two generations
+      moved_;  // the hashes of recently moved keys, newer and older
   std::set<std::string> wanted_;
   std::vector<std::function<void(runtime::Status)>> waiters_;  // for the keys in `wanted_`
   bool is_moving_wanted_ = false;

@@ -1,9 +1,9 @@
 // RuleChanges takes a change of the colocation rules through its stages
 // (docs/internals/colocation.md, "Changing the rules").
 //
-// The shard that begins a change closes the rules on all members, and commits that the keys move.
-// Any node cancels a change that stays closed. The coordinator of slot 0 completes one that is
-// moving. So no change depends on the node that has begun it. Thread: the shard's.
+// The shard that begins a change blocks the affected keys on all members (the stage `closed`), and
+// then commits the stage `moving`. Any node cancels a change that stays closed, and the leader of
+// slot 0 completes one that is moving, so the first node may fail. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ class RuleChanges {
   // Computes the new rules from the present ones. An error is the text after "ERR ".
   using Edit =
       std::function<runtime::Result<cluster::ColocationRules>(const cluster::ColocationRules&)>;
-  // Enters Phase::closed, and returns whether this shard's requests in flight have ended in time.
+  // Blocks new requests for the affected keys, and returns whether those in flight ended in time.
   using Drain = std::function<runtime::Async<bool>()>;
 
   RuleChanges(ShardEngine& engine, Drain drain);
@@ -34,9 +34,9 @@ class RuleChanges {
   // Continues an unfinished change. Call it for each view, and once a second.
   void check();
 
-  // Fails if no change can begin now. An error of these two is the text of the client's reply.
+  // Fails if no change can begin now. Errors here and of change() are the text of the reply.
   runtime::Status may_begin() const;
-  // Ends when all keys have moved.
+  // Changes the rules, and ends when all keys have moved.
   runtime::Async<runtime::Status> change(Edit edit);
   // Ends when the responding members have synced their journals.
   runtime::Async<bool> sync_members();

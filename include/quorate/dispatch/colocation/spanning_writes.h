@@ -20,7 +20,7 @@ inline bool is_tagged(const object::Key& key) {
   return key.name.contains('{') || key.is_colocated();
 }
 
-// What the keys that a script has used have in common with its declared keys.
+// Records whether a script's keys span slots, and the prefix that they share with its first key.
 class ScriptKeys {
  public:
   void note(std::span<const object::Key> declared, const object::Key& used);
@@ -28,29 +28,29 @@ class ScriptKeys {
  private:
   friend class SpanningWrites;
 
-  size_t shared_bytes_ = SIZE_MAX;  // with the first declared key
+  size_t shared_bytes_ = SIZE_MAX;  // the length of that common prefix
   bool spans_slots_ = false, has_undeclared_slot_ = false;
 };
 
 class SpanningWrites {
  public:
   struct Remedy {
-    uint64_t writes = 0;  // about so many have needed it recently
+    uint64_t writes = 0;  // an estimate of the recent writes that the rule would help
     std::string rule = {};
   };
 
   explicit SpanningWrites(EngineStatistics& statistics) : statistics_(statistics) {}
 
-  // Ignores scripts, which note_script() counts where they run.
+  // Counts the request if it spans slots. Scripts are counted by note_script(), where they run.
   void note(const Request& request);
   void note_script(const Request& request, const ScriptKeys& keys);
   void each_second();
 
   // Returns the rule that most writes need, which is empty if their keys are unrelated.
   Remedy remedy() const;
-  // Returns the prefixes of the scripts that often use undeclared keys in other slots.
+  // Returns the key prefixes of likely job queues: scripts often use undeclared keys under them.
   std::vector<std::string> queues() const;
-  // The rules have changed.
+  // Resets the counts. Call it when the rules have changed.
   void forget() {
     remedies_.clear();
     queues_.clear();

@@ -5,8 +5,7 @@
 // elements. A waiter on another shard or node pops later. Until then one element is promised to it,
 // so that this element wakes no other waiter. Promises expire, because such a waiter may never pop.
 //
-// Waking or removing a waiter takes logarithmic time in the number of waiters, apart from those
-// that are overtaken. While there are none, commands pay nothing. Thread: the shard's.
+// While there are no waiters, commands pay nothing. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -44,19 +43,17 @@ class KeyWaits final : private coordinator::KeyListener {
   KeyWaits(TypeTable types, coordinator::KeySpace& space, runtime::Loop& loop)
       : types_(types), space_(space), loop_(loop) {}
 
-  // Adds a waiter. The waiter with the lowest `since_ms` is served first, and `id` must be unique
-  // for the key. If the key already has elements, the next serve() wakes the waiter. This does not
-  // apply to streams or kAnyChange, for which the caller must check the key after this call.
-  // While the key has fewer than `needed` elements, later waiters overtake this one.
+  // Adds a waiter, whose `id` must be unique for the key. The lowest `since_ms` is served first,
+  // among the waiters for which the key has `needed` elements. If it has them already, the next
+  // serve() wakes the waiter; for streams and kAnyChange the caller must check the key itself.
   void add(const object::Key& key, storage::ElementType type, uint64_t since_ms, uint64_t id,
            Wake wake, uint64_t needed = 1);
-  // Removes a waiter. Returns whether it was still waiting.
   bool remove(const object::Key& key, uint64_t id);
   // Reports that a woken waiter will not pop, so the next serve() wakes another in its place.
   void wake(const object::Key& key);
   void wake_all();
-  // Treats the key as changed after this time at the latest. A key has one timer, so a waiter that
-  // is woken too early calls this again.
+  // Wakes the key's waiters after this delay at the latest. A key has only one timer, so a waiter
+  // that is woken too early calls this again.
   void wake_after(const object::Key& key, uint64_t delay_ms);
 
   // Whether serve() has something to do.

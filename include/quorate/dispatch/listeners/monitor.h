@@ -17,11 +17,9 @@ inline bool is_monitored(ShardEngine& engine) {
   return engine.subscriptions().names(Topic::requests) != 0;
 }
 
-// Publishes a client's request to the monitors.
 void show_request(ShardEngine& engine, const Request& request, const ClientState& client);
 
-// ScriptCalls collects the commands of a script until it is certain that the script will not start
-// again.
+// ScriptCalls collects the MONITOR lines of a script until it is certain not to be run again.
 class ScriptCalls {
  public:
   void add(ShardEngine& engine, const Request& request);

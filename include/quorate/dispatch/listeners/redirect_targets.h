@@ -34,7 +34,7 @@ class RedirectTargets {
 
   // Registers the service for other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
-  // Calls `found` with the client's place, or with nothing if no reachable node has it.
+  // Calls `found` with the client's node and shard, or with nothing if no reachable node has it.
   using Found = std::function<void(std::optional<RedirectTarget>)>;
   void find(uint64_t client, Found found);
   // Sends an invalidation on behalf of `source`, a tracking client of this shard. Tracking is told
@@ -50,7 +50,7 @@ class RedirectTargets {
   void invalidate_all_later(uint64_t source);
 
   ShardEngine& engine_;
-  std::set<uint64_t> unconfirmed_;  // the sources that wait to invalidate all keys
+  std::set<uint64_t> unconfirmed_;  // the clients that must resend an invalidation of all keys
 };
 
 }  // namespace quorate::redis

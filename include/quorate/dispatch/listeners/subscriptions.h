@@ -1,9 +1,8 @@
 // Subscriptions implements Pub/Sub for one shard: it tracks subscribers and delivers messages.
 //
-// Every shard knows how many clients of each shard of the process subscribe to each name. So the
-// publishing shard needs no round trip, and sends a message only to shards with subscribers. The
-// Outbox sends it to other nodes. On the publishing shard, a message is delivered
-// after the reply to the command that published it.
+// Every shard knows how many clients of each shard subscribe to each name, so it sends a message
+// only to shards with subscribers, without a round trip. On the publishing shard, the message is
+// delivered after the reply to its command. The Outbox sends it to other nodes.
 //
 // Thread: the shard's. Source: Redis 7.2 pubsub.c.
 #pragma once
@@ -37,7 +36,6 @@ enum class Topic : uint8_t {
 };
 inline constexpr size_t kTopics = 4;
 
-// What one client has subscribed to.
 struct ClientTopics {
   std::array<std::set<std::string, std::less<>>, kTopics> names;
 
@@ -109,7 +107,7 @@ class Subscriptions {
   struct Message {
     Topic topic = Topic::channel;
     std::string channel, text;
-    std::optional<bool> tls = {};  // If it is set, only such connections get the message.
+    std::optional<bool> tls = {};  // If set, it selects the TLS or the plain connections.
   };
 
   const Index& index(Topic topic) const { return index_[static_cast<size_t>(topic)]; }

@@ -68,9 +68,9 @@ class Tracking {
   // report their changes to it.
   void start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done);
   void stop(ClientState& client);
-  // Whether the changes of all keys that a tracking client's request reads are reported here.
+  // Whether this shard already gets the invalidations of all keys that the request reads.
   bool covers(const Request& request) const;
-  // `done` is called in a later task, when those of all keys are.
+  // Subscribes to the invalidations of all keys, and then calls `done` in a later task.
   void cover_all(runtime::Task done);
 
   // Returns the Request::origin that makes the feeds report what a script of this client reads.
@@ -79,12 +79,11 @@ class Tracking {
   void remember_reads(const ChangedKeys& read);
   // Records the keys of a tracking client's request, after the request has been dispatched.
   void sent(ClientState& client, const Request& request);
-  // Does the same for one command of a transaction. REQUIRES: the reply to EXEC has its place in
-  // the client's output, because this may send invalidations, which must follow that reply.
+  // Like sent(), for one command of a transaction. REQUIRES: the reply to EXEC is already queued,
+  // because this may send invalidations, which must follow that reply.
   void remember(const ClientState& client, const Request& request);
-  // Called after the reply to a blocking command. Invalidations do not wait for such a reply and
-  // may have overtaken it. So if the client's count differs from `invalidations_before`, the keys
-  // of a read are invalidated now.
+  // Call it after the reply to a blocking read. If the client has got an invalidation since
+  // `invalidations_before`, that may have overtaken the reply, so the keys are invalidated again.
   void replied_late(const ClientState& client, const Request& request,
                     uint64_t invalidations_before);
 
@@ -122,8 +121,8 @@ class Tracking {
   const ClientState* find(uint64_t client) const;
 
   ShardEngine& engine_;
-  std::unordered_map<uint64_t, uint64_t> ids_;  // of the tracking clients, by their numbers
-  // The slots to which the feeds have subscribed. It is null without clients.
+  std::unordered_map<uint64_t, uint64_t> ids_;  // the IDs of tracking clients, by number
+  // The slots whose invalidations this shard gets. It is null without tracking clients.
   std::shared_ptr<object::SlotSet> covered_;
   // The clients that have read each key name, in any database. A client that turns tracking off is
   // not removed from it.

@@ -12,9 +12,9 @@
 // node, and renews the subscription every second.
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
-// restarts. The next renewal then returns a new number. From this the subscriber learns that it may
-// have missed changes, and invalidates all keys. So it does when a renewal fails, or shows that a
-// member that is dead in its view still responds to others. Thread: the shard's.
+// restarts. The next renewal then returns a new number. The subscriber then invalidates all keys,
+// because it may have missed changes. It also does so if a renewal fails, or shows that a member
+// which it believes dead still responds to others. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -116,14 +116,14 @@ class TrackingFeed final : private coordinator::KeyListener {
 
   ShardEngine& engine_;
   std::vector<bool> shards_;    // whether each shard of the process has tracking clients
-  object::SlotSet slots_;       // in which they track names
-  object::SlotSet read_slots_;  // in which this feed has reported reads
+  object::SlotSet slots_;       // the slots of the names that those clients track
+  object::SlotSet read_slots_;  // the slots in which scripts' reads were reported
   bool has_shards_ = false;
   bool listening_ = false;
   std::vector<std::string> changed_;  // keys that the running command has changed
   std::vector<ChangedKeys> turn_;
   boost::unordered_flat_map<object::NodeId, Node, cluster::NodeIdHash> nodes_;
-  object::SlotSet wanted_;  // It includes the slots of all those nodes.
+  object::SlotSet wanted_;  // the union of the slots that those nodes have subscribed to
   // The number of this feed's subscription at each other node.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> numbers_;
   std::unique_ptr<runtime::Timer> renewal_;

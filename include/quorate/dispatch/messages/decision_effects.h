@@ -1,5 +1,5 @@
-// DecisionEffects are what the deciding turn of a distributed transaction carries besides its
-// changes, so that an election adopts or discards all of it together.
+// DecisionEffects are the Pub/Sub messages and the receipt of a distributed transaction. They are
+// replicated in the turn of its commit decision, so an election keeps or discards all together.
 //
 //   effects = messages sized, and for a receipt its ID, its index and the reply
 //
@@ -17,7 +17,7 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Names the receipt of one request of a forwarded batch.
+// Identifies the receipt (the recorded reply) of one request of a forwarded batch.
 struct RequestReceipt {
   coordinator::ReceiptId batch;
   uint64_t index = 0;
@@ -33,8 +33,8 @@ struct DecisionEffects {
 
   // The result is empty if there are no effects.
   std::string encode() const;
-  // Adds encoded effects to the present turn of the slot. Returns false, and adds nothing, if the
-  // transaction must abort. REQUIRES: this node serves a term for the slot.
+  // Adds encoded effects to the slot's current turn. Returns false, and adds nothing, if the
+  // transaction must abort. REQUIRES: this node is the leader of the slot.
   static bool attach(ShardEngine& engine, uint16_t slot, std::string_view encoded);
 };
 

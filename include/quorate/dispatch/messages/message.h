@@ -19,7 +19,7 @@ struct PubsubMessage {
     publish,
     spublish,
     event,        // a keyspace event
-    local_event,  // one that only the subscribers at the key's coordinator get
+    local_event,  // a keyspace event only for the subscribers at the key's leader
   };
   Kind kind = Kind::publish;
   std::string_view channel, text;
@@ -31,14 +31,14 @@ struct PubsubMessage {
   }
 };
 
-// Has all messages of a term's turns above `after`, up to and including `turn`.
+// The messages that one leader's turns in the range (`after`, `turn`] have published.
 struct MessageRecord {
   // The `turn` of a term's last record.
   static constexpr uint64_t kEndOfTerm = UINT64_MAX;
   enum class Source : uint8_t {
     no_term,  // The messages belong to no turn, and the other fields are unused.
     coordinator,
-    successor,  // The winner of a later election has adopted the turns.
+    successor,  // A new leader sends the messages of turns that it has adopted.
   };
   Source source = Source::no_term;
   uint64_t group = 0, shard = 0;

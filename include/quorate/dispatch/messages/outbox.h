@@ -25,8 +25,8 @@ class ShardEngine;
 
 class Outbox {
  public:
-  // Receives the number of subscribers that the last message has reached, unless it belongs to a
-  // turn, and the number of nodes that have delivered it or do not want it.
+  // Receives the number of subscribers that the last PUBLISH has reached, and the number of nodes
+  // that have delivered it or do not want it.
   using Delivered = std::move_only_function<void(uint64_t receivers, unsigned nodes)>;
 
   static constexpr std::string_view kTooFewCopies =
@@ -55,15 +55,15 @@ class Outbox {
 
   // Whether a client can subscribe to channels of these slots at once, and miss no later message.
   bool receives(const object::SlotSet& slots) const;
-  // Otherwise this calls `subscribe` in a later task, when it can.
+  // Makes all nodes send the messages of these slots here, and then calls `subscribe`.
   runtime::Async<void> request_messages(object::SlotSet slots, runtime::Task subscribe);
 
-  // Whether the node lacks a message whose sender has its reply. That client's next message must
-  // not start there, or it would overtake this one.
+  // Whether the node still lacks a message whose publisher has its reply. That client's next
+  // message must not be published there, or it would overtake the first.
   bool is_behind(const std::optional<object::NodeId>& node) const {
     return !behind_.empty() && node && behind_.contains(*node);
   }
-  // The Broadcast calls these on every shard.
+  // Broadcast calls these on every shard, to keep is_behind() current.
   void note_behind(const object::NodeId& node) { behind_.insert(node); }
   void note_caught_up(const object::NodeId& node) { behind_.erase(node); }
 
@@ -72,11 +72,11 @@ class Outbox {
     size_t counted = 0;  // the value of Bundle::counted when it was added
     Delivered done;
   };
-  // Becomes one entry of the node's stream.
+  // The messages that become one entry of this node's MessageStream.
   struct Bundle {
     std::string records;
-    std::string messages;  // They follow the records, and belong to no turn.
-    size_t counted = 0;    // how many messages of the bundle belong to no turn
+    std::string messages;  // messages outside any turn, which follow the records
+    size_t counted = 0;    // the number of such messages in the whole bundle
     std::vector<Waiter> waiters;
 
     void seal_messages();
@@ -87,7 +87,7 @@ class Outbox {
 
   ShardEngine& engine_;
   std::unique_ptr<Broadcast> broadcast_;       // null except on shard 0
-  std::unique_ptr<InterestGrantor> interest_;  // likewise
+  std::unique_ptr<InterestGrantor> interest_;  // null except on shard 0
   std::set<object::NodeId> behind_;
   std::vector<std::pair<object::NodeId, uint32_t>> responding_;  // members and epochs, sorted
   uint64_t added_messages_ = 0;

@@ -1,9 +1,8 @@
-// TurnEffects ties the messages of commands to the turn that has their changes: keyspace events,
-// and what scripts and transactions publish (docs/internals/connections.md, "Effects").
+// TurnEffects publishes keyspace events, and the messages of scripts and transactions, only if the
+// turn (Raft's log entry) with their changes commits (docs/internals/connections.md, "Effects").
 //
-// The messages travel to the replicas beside the turn's receipts, and are broadcast when the turn
-// has committed. If the term ends first, the winner of the next election broadcasts those of the
-// turns that it has adopted. Thread: the shard's.
+// The messages are replicated with the turn, and broadcast after its commit. If the leader fails
+// first, the new leader broadcasts those of the turns that it has adopted. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -36,24 +35,24 @@ class TurnEffects final : public coordinator::TermObserver {
 
   // Publishes the event of a key in the slot.
   void publish(const PubsubMessage& message, uint16_t slot);
-  // Publishes a message of the running command, in the turn of set_request() if there is one.
+  // Publishes a message of the running command. After set_request() it waits for the commit.
   void publish(const PubsubMessage& message);
   // Publishes a message on all nodes of this region, outside any turn.
   void publish_in_region(const PubsubMessage& message);
-  // Names the script or transaction that runs now at the coordinator of its keys, or null.
+  // Sets the script or transaction that is running at the leader of its keys, or null.
   void set_request(const Request* request) { request_ = request; }
   // Whether the present turn has messages.
   bool has_unopened() const { return !unopened_.empty(); }
-  // The number of messages that such requests have published.
+  // The number of messages that scripts and transactions have published.
   uint64_t published() const { return published_; }
-  // While `messages` is not null, messages are appended to it instead, as for a prepare.
+  // While `messages` is not null, messages are appended to it instead, as in a prepare phase.
   void capture(std::string* messages) { captured_ = messages; }
-  // Publishes captured messages outside any turn, behind those of earlier turns.
+  // Publishes what capture() has collected, after the messages of earlier turns.
   void publish_captured(std::string messages);
 
   // Calls `done` in a later task, when all messages so far are delivered or have failed.
   void when_delivered(runtime::Task done);
-  // Waits likewise for the captured messages and those of earlier turns.
+  // Like when_delivered(), but does not wait for the messages of the current turn.
   runtime::Async<void> await_delivery();
   // The number of turns with messages that have not committed in time.
   uint64_t failures() const { return failures_; }
@@ -62,7 +61,7 @@ class TurnEffects final : public coordinator::TermObserver {
   void release();
   // Call it after the turn's changes were sent.
   void end_turn();
-  // Tells the other nodes how far this node's terms have come.
+  // Tells the other nodes the last committed turn of each term that this node leads.
   enum class Report : uint8_t { changes, all };
   void report_progress(Report report);
 
@@ -73,7 +72,7 @@ class TurnEffects final : public coordinator::TermObserver {
   uint64_t first_undelivered_turn(uint64_t group, const object::NodeId& node) const override;
 
  private:
-  // A term of this node.
+  // A term in which this node is the leader.
   struct Term {
     Established established;
     unsigned shard = 0;
@@ -81,7 +80,7 @@ class TurnEffects final : public coordinator::TermObserver {
     uint64_t last_with_messages = 0;
     std::optional<uint64_t> reported = {};  // All nodes were told of the turns up to this one.
     std::deque<uint64_t> undelivered = {};  // turns with messages; 0 stands for the adopted ones
-    bool has_failed = false;                // Only an election can decide about its last turns.
+    bool has_failed = false;                // A turn has timed out, so an election must decide.
 
     MessageRecord record(uint64_t after, uint64_t turn, std::string_view messages = {}) const {
       constexpr auto kSource = MessageRecord::Source::coordinator;
@@ -109,9 +108,9 @@ class TurnEffects final : public coordinator::TermObserver {
   const Request* request_ = nullptr;
   std::string* captured_ = nullptr;
   std::map<uint64_t, std::shared_ptr<Term>> terms_;  // by group
-  // The groups whose adopted messages are in the outbox. Their terms may have ended already.
+  // The groups whose messages from the previous term are still being delivered.
   std::multiset<uint64_t> delivering_adopted_;
-  std::map<uint64_t, std::string> unopened_;  // this turn's messages, by group or else at 0
+  std::map<uint64_t, std::string> unopened_;  // the current turn's messages, by group ID
   std::vector<runtime::Task> unopened_waiters_;
   std::deque<Batch> queue_;
   uint64_t sent_ = 0, delivered_ = 0;                       // These count batches.

@@ -43,12 +43,12 @@ class KeyEvents final : private coordinator::KeyListener {
   void set_event(std::string_view event) {
     if (pending()) changed_.back().event = event;
   }
-  // Names a field that the running command has just set and removed again, which leaves no trace.
-  // A command names all of its fields in this way, or none.
+  // Reports a field that the running command has set and removed again, which FieldChanges cannot
+  // see. A command reports all of its fields in this way, or none.
   void add_field(std::string_view field) {
     if (names_fields_ && pending()) changed_.back().fields.emplace_back(field);
   }
-  // Drops the events of the latest changes. Only the first part of a large value has an event.
+  // Drops the collected events, so that a large value that arrives in parts has only one.
   void discard() { changed_.clear(); }
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);
@@ -58,7 +58,7 @@ class KeyEvents final : private coordinator::KeyListener {
   void notify_merged(const object::Key& key, std::string_view event, char event_class) {
     notify({key, std::string(key.name)}, event, event_class);
   }
-  // The same for the subkey notifications of one field of a hash.
+  // Like notify_merged(), for the subkey notifications of one field of a hash.
   void notify_merged_field(const object::Key& key, std::string_view event, std::string_view field) {
     notify_fields({.key = key, .name = std::string(key.name), .fields = {std::string(field)}},
                   event);

@@ -1,8 +1,8 @@
 // BatchOrder makes a shard run the batches of each connection one after the other, in the order in
 // which the client's node sent them (docs/internals/cluster.md, "Pipelines").
 //
-// A batch is skipped unless the unanswered batch before it has run completely here. The client's
-// node then sends the requests again in order. So forgetting a connection is always safe.
+// Each batch names its unanswered predecessor, and is skipped unless that has run completely here.
+// The client's node then resends the requests in order, so it is safe to forget a connection.
 //
 // Thread: the shard's.
 #pragma once
@@ -19,7 +19,7 @@ namespace quorate::redis {
 struct BatchId {
   uint64_t connection = 0;  // a random number; 0 for a batch that has no order
   uint64_t sequence = 0;    // ascending within the connection
-  // The sequence of the last batch for this shard that was unanswered when this one began, or 0.
+  // The sequence number of the previous batch for this shard if that was still unanswered, or 0.
   uint64_t previous = 0;
 };
 
@@ -34,8 +34,8 @@ class BatchOrder {
   // Receives `run` or `skip`.
   using Resume = std::move_only_function<void(Verdict)>;
 
-  // `term` changes with each of the shard's elections. A batch of an earlier one may have been
-  // discarded, so it does not count as complete.
+  // Decides what happens to a batch that has arrived. `term` changes with each election. After one,
+  // the predecessor no longer counts as complete, because its writes may have been discarded.
   Verdict enter(const BatchId& id, uint64_t term);
   // Calls `resume` when all earlier batches of the connection have left.
   void wait(const BatchId& id, Resume resume);
@@ -48,7 +48,7 @@ class BatchOrder {
   struct Connection {
     uint64_t arrived = 0;    // the highest sequence so far
     uint64_t completed = 0;  // the sequence of the last batch that left, if that was complete
-    uint64_t term = 0;       // when the last batch arrived
+    uint64_t term = 0;       // the value of `term` when the last batch arrived
     uint32_t idle_s = 0;
     bool running = false;   // a batch has entered and not left
     bool resuming = false;  // leave() is on the stack

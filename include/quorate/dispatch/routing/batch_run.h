@@ -7,14 +7,13 @@
 // On a lone node each request has one key, and runs as soon as that key is available. In a cluster
 // the requests of a batch run strictly in order, after the connection's earlier batches
 // (BatchOrder). Each must be admitted first (coordinator::Admission). While one waits, the loads
-// and quorum reads of the next ones are started, too. A request that was admitted without a quorum
-// read or a lease, and then changed nothing, runs again after such a read. When a request is
-// refused, the rest of its batch is skipped.
+// and quorum reads of the next ones are started, too. A write that turns out to change nothing has
+// no commit to prove that it read current data, so without a lease it runs again after a quorum
+// read. When a request is refused, the rest of its batch is skipped.
 //
-// Replies wait for the write quorum in the replica sets of their batch. The cluster's W is tracked
-// as one journal position for all requests. A request's own W is tracked by CopyWaits, and replaces
-// the cluster's if it is lower. While the link to a peer is congested, a request of that peer is
-// refused before it runs.
+// Replies wait for the cluster's W among the replicas of their batch. A request's own W is awaited
+// through CopyWaits, and replaces the cluster's if it is lower. While the link to a peer is
+// congested, that peer's requests are refused before they run.
 //
 // Thread: the sender's while it adds requests, and the shard's from start() on. After a sole batch
 // has ended, the run belongs to the receiver.
@@ -58,15 +57,15 @@ inline coordinator::Access access_of(const Request& request) {
 // Says how far a batch has run. Nodes send these numbers to each other.
 enum class BatchEnding : uint8_t {
   complete,           // All requests have run.
-  skipped,            // The requests behind the last reply have not been tried.
-  refused,            // Likewise, and the last reply is the refusal of a request that has not run.
+  skipped,            // The requests after the last reply have not been tried.
+  refused,            // Like `skipped`, and the last reply refuses a request that has not run.
   needs_transaction,  // Like `refused`, but that request can only run as a distributed transaction.
 };
 
 class BatchRun : public std::enable_shared_from_this<BatchRun> {
  public:
   using Batch = uint32_t;
-  // The batch of a run that is not shared.
+  // The number of the batch in a run that has only one.
   static constexpr Batch kSoleBatch = 0;
 
   explicit BatchRun(ShardEngine& engine) : engine_(engine), batches_(1) {}
@@ -90,8 +89,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
   // Makes the batch run in order, even if the node has become a lone one meanwhile.
   void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
-  // Makes the batch record its replies (coordinator/election/receipts.h), behind those that were
-  // `recorded` before. A batch without an id is a parked pop, and records no null reply.
+  // Makes the batch record its replies as receipts (coordinator/election/receipts.h), after the
+  // `recorded` earlier ones. A batch without an id is a blocking pop, and records no null reply.
   void set_receipt(Batch batch, const coordinator::ReceiptId& id, uint8_t recorded = 0) {
     batches_[batch].receipt = id;
     batches_[batch].recorded_before = recorded;
@@ -122,7 +121,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     requests_.truncate(size);
     states_.resize(size);
   }
-  // Ends the adding of requests. start() calls this too.
+  // Makes request() valid; nothing may be added afterwards. start() calls this too.
   void seal() {
     if (!std::exchange(sealed_, true)) requests_.seal();
   }
@@ -148,17 +147,17 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Like start_locked(), but the caller must keep the replies back until the changes have
   // committed.
   void run_locked();
-  // Whether a request names a key in a slot that the colocation rules no longer give it.
+  // Whether a request has a key that a change of the colocation rules has moved to another slot.
   bool has_obsolete_key() const;
-  // For requests that have run elsewhere: these two set the replies from a response, in which each
-  // is sized, or set one error for all requests.
+  // These two set the replies of requests that ran on another node: from its response, in which
+  // each reply has a length prefix, or to one error for all.
   void read_replies(object::ByteReader& in);
   void fail_all(std::string_view text);
-  // For a request that was skipped, this is a -TRYAGAIN.
+  // Returns the reply to a request, which is -TRYAGAIN if it was skipped.
   std::string_view reply(size_t i) const;
-  // If so, an error does not prove that the request was refused, because a script can return any.
+  // Whether the request ran a script. Its error is then no refusal, since a script can return any.
   bool has_run_script(size_t i) const { return states_[i].has_run_script; }
-  // REQUIRES, of these four: the batch has ended. The replies are those of its first requests.
+  // REQUIRES for these four: the batch has ended. replies() counts from its first request.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
   size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }
@@ -178,11 +177,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     bool read_uncommitted = false;       // it may have seen a write that had not committed
     bool has_run_script = false;
   };
-  // The admission of a request whose turn has not come yet.
+  // The loads and quorum reads that were started early for a later request of the batch.
   struct LookAhead {
     coordinator::Admission::TicketRef ticket;
     Need need = Need::read;
-    uint16_t dropped_slots = 0;  // the store's count when the ticket was made
+    uint16_t dropped_slots = 0;  // dropped_slots() when the ticket was made
   };
   // The writes of a batch that have a W of their own.
   struct OwnQuorums {
@@ -190,8 +189,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     std::vector<uint32_t> changed_by;  // for each of `needs`, the index of the request
     uint64_t turn = 0;                 // the turn of the last write
   };
-  // In a cluster: whether the loop of advance() is on the stack, and whether the next request
-  // waits.
+  // Whether advance() is on the stack, and whether the batch's next request is waiting.
   enum class Progress : uint8_t { idle, advancing, advancing_and_waiting, waiting };
   struct BatchState {
     runtime::Task ended;
@@ -202,14 +200,14 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     uint32_t requests = 0;
     uint32_t replies = 0;    // how many requests have their reply
     size_t reply_bytes = 0;  // the size of those replies
-    // If the batch has published messages, this is TurnEffects::failures() at that time.
+    // If the batch has published messages, the value of TurnEffects::failures() at that time.
     std::optional<uint64_t> effect_failures;
-    coordinator::ReplicaSets sets = 0;  // those that the replies wait for
+    coordinator::ReplicaSets sets = 0;  // the replica sets whose quorums the replies wait for
     uint8_t recorded_before = 0;
     Progress progress = Progress::idle;
     BatchEnding ending = BatchEnding::complete;
-    bool all_have_lower_quorum = true;  // of the requests that have run
-    bool ran_at_once = false;           // in start(); all such batches wait for the commit together
+    bool all_have_lower_quorum = true;  // Every request so far has lowered its W.
+    bool ran_at_once = false;  // It ran within start(), and shares one wait for the commit.
     CommitOutcome commit;
   };
 
@@ -254,7 +252,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void count_reply(size_t i);
   void batch_ran(Batch batch);
   void await_first_commits();
-  // `batch` is kNone for all batches with these sets that ran at once.
+  // If `batch` is kNone, this waits for all batches with these replica sets that ran in start().
   void await_commit(Batch batch, coordinator::ReplicaSets sets);
   void committed(Batch batch, uint64_t end);
   void await_messages(Batch batch, uint64_t end);

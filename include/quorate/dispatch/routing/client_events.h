@@ -1,4 +1,4 @@
-// Events name the client that has caused them. Thread: the shard's.
+// These functions name the client that has caused an event in the log. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@ namespace quorate::redis {
 std::string sender_text(const ClientState* client);
 
 // Logs the time of a FLUSHALL or FLUSHDB, so that an operator knows to which second a backup must
-// be restored. `db` is the stored number of the selected database. `client` is null in a script.
+// be restored. `db` is the selected database's number on disk. `client` is null in a script.
 void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
                const ClientState* client);
 

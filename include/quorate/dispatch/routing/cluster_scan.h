@@ -8,7 +8,7 @@
 //
 // No state is kept between calls, so the next call may go to any node. Redis's guarantee holds: a
 // key that exists during the whole scan is returned, because each slot is scanned to its end, and
-// only by a coordinator at which it is settled. Thread: the connection's shard.
+// only by a leader that has every acknowledged change of it. Thread: the connection's shard.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +42,7 @@ class ClusterScan {
   runtime::Async<void> run();
 
  private:
-  // What follows a response.
+  // What the scan does after a response.
   enum class Next : uint8_t { request, pause, reply };
 
   void read_options(uint64_t cursor);
@@ -62,13 +62,13 @@ class ClusterScan {
   uint64_t wanted_ = 0;                   // the COUNT option
   uint64_t cursor_ = 0;                   // everything before it has been scanned
   unsigned run_begin_ = 0, run_end_ = 0;  // the slots of the current run
-  unsigned run_max_ = object::kSlots;     // slots in a run; lowered after -SPLIT
-  bool is_of_one_slot_ = false;           // the option SLOT
+  unsigned run_max_ = object::kSlots;     // the most slots in a run; lowered after -SPLIT
+  bool is_of_one_slot_ = false;           // The client has given the option SLOT.
   unsigned runs_ = 0;
   uint64_t count_ = 0;
   std::vector<std::string> pages_;  // encoded keys
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_deadline_us_ = 0;  // until then unsettled slots do not use up the timeout
+  uint64_t unsettled_deadline_us_ = 0;  // Until then, a leader's catch-up causes no timeout.
   bool is_retry_ = false;               // the current run has been requested before
 };
 

@@ -57,9 +57,8 @@ class CommandRunner {
   // clients, subscribers and tracking clients are then notified only at the end.
   void begin_running() { ++depth_; }
   void end_running(const Request& request);
-  // Calls `work`, which runs commands of a transaction that the store has accepted as a whole. A
-  // disk that has filled up since does not refuse them, which would leave the transaction half
-  // done.
+  // Calls `work`, which runs commands of a transaction that has already been accepted. They are not
+  // refused if the disk has filled up since, because that would leave the transaction half done.
   template <class Work>
   void run_accepted(const Work& work) {
     const bool was_accepted = std::exchange(is_accepted_, true);
@@ -69,12 +68,12 @@ class CommandRunner {
   // The speculation within which commands run now, or null.
   Speculation* speculation() const { return speculation_; }
   void set_speculation(Speculation* speculation) { speculation_ = speculation; }
-  // The receipt of the forwarded script that runs now.
+  // Identifies where the reply of the forwarded script that is running must be recorded.
   const std::optional<RequestReceipt>& receipt() const { return receipt_; }
   void set_receipt(const std::optional<RequestReceipt>& receipt) { receipt_ = receipt; }
 
-  // Call it before a client's request that may write. If the disk has no room for the request, the
-  // store refuses writes from then on. Otherwise the replies of the turn would wait for space.
+  // Reserves journal space before a request that may write. If the disk is full, the store refuses
+  // writes from then on, so that the replies of this turn need not wait for space.
   void prepare_journal(const Request& request);
   // Returns true, and writes and counts the error, if the write command must not run: a key is too
   // long, the disk fails, or the memory is full.

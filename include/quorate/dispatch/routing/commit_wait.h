@@ -10,8 +10,9 @@
 
 namespace quorate::redis {
 
-// Only elections keep a request within the group of its first key. Keyspace events are released for
-// whole turns, and the client's next write must not overtake them.
+// Returns the replica sets whose quorums the reply must wait for. That is all of them without
+// strict writes, where a request may span groups. It is also all if the turn has keyspace events,
+// which wait for the whole turn and which the client's next write must not overtake.
 inline coordinator::ReplicaSets awaited_replica_sets(ShardEngine& engine, uint16_t first_slot) {
   const coordinator::ShardCluster& cluster = *engine.shard_cluster();
   if (!cluster.view()->may_discard_writes() || engine.effects().has_unopened()) {

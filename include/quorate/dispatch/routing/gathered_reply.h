@@ -28,7 +28,6 @@ class GatheredReply {
 
   // Returns false, and adds nothing, if the part is malformed.
   [[nodiscard]] bool add(std::string_view part);
-  // Writes the merged reply.
   void write(ReplyWriter& reply) const;
   const std::vector<uint64_t>& sums() const { return sums_; }
   // The bulk strings of all parts.
@@ -49,7 +48,6 @@ class GatheredReply {
   std::optional<std::string> picked_;
 };
 
-// A parsed reply to SCAN.
 struct ScanPage {
   uint64_t cursor = 0;
   uint64_t count = 0;

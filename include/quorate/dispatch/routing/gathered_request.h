@@ -74,13 +74,12 @@ class GatheredRequest {
   size_t slots_per_part_ = object::kSlots;  // the limit for another node; lowered after -SPLIT
   bool some_done_ = false;
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_deadline_us_ = 0;     // until then unsettled slots do not use up the timeout
+  uint64_t unsettled_deadline_us_ = 0;     // Until then, a leader's catch-up causes no timeout.
   std::optional<runtime::Error> refusal_;  // why some slots must be requested again
   runtime::Status status_;
 };
 
-// Whether the command's whole reply is gathered. With Gather::sums its handler gathers only some
-// numbers.
+// Whether the command's reply is merged from all nodes. Gather::sums merges only some numbers.
 inline bool is_gathered(const CommandSpec& spec) {
   return spec.gather != Gather::none && spec.gather != Gather::sums;
 }
@@ -92,7 +91,7 @@ inline bool is_about_own_keys(const ShardEngine& engine, const Request& request)
          request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&
          request.spec->code != CommandCode::clusterscan;
 }
-// Makes members drop their search indexes, as their part of a flush of database 0 does.
+// Makes members drop their search indexes, as a flush of database 0 requires.
 enum class IndexDrop : uint8_t { all_members, members_without_slots };
 runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where);
 // Runs the request on all nodes and replies with the merged result. `client` is null in a

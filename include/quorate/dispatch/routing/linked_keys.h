@@ -7,10 +7,9 @@
 //
 //   DYN.STEP verb key argument…
 //
-// or DYN.STEP_RO for a read. The first step has the words of the command. If that has a part for
-// each of several keys, as TS.MADD has, each key begins a chain with its parts. A step replies with
-// an array: its part of the client's reply as a bulk string, and then the words of each further
-// step. Thread: any.
+// or DYN.STEP_RO for a read. The first step has the command's arguments; in a command like TS.MADD
+// each key begins its own chain. A step replies with an array: its part of the client's reply as a
+// bulk string, and then the arguments of the next steps. Thread: any.
 #pragma once
 
 #include <string_view>
@@ -24,8 +23,8 @@ inline bool follows_links(const Request& request) {
   return request.spec->follows_links != nullptr && request.spec->follows_links(request.args);
 }
 
-// RENAME follows links only if its key has some. Its steps precede it, and have no reply. An
-// EXEC that transfers a large value asks for a transaction in the same way.
+// Whether the request may reply with kLacksLinks to ask for a transaction. RENAME does so if its
+// key has links, and EXEC if it transfers a large value.
 inline bool may_lack_links(const Request& request) {
   return request.spec->follows_links != nullptr || request.spec->transfers_value ||
          request.spec->code == CommandCode::dyn_exec;

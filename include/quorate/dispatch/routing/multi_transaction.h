@@ -27,11 +27,10 @@ struct Transaction {
 
   RequestCopies commands;
   bool failed = false;  // a command was rejected, so EXEC will fail
-  uint16_t db;  // the database at MULTI; the client's own is that of the next queued command
+  uint16_t db;          // the database that was selected at MULTI, before any queued SELECT
 };
 
-// Returns the stored number of the database that the client's SELECT names, or nothing if `index`
-// is not a valid database.
+// Returns the on-disk number of the database that a SELECT names, or nothing if it is invalid.
 std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,
                                           std::string_view index);
 
@@ -50,9 +49,9 @@ inline bool may_publish(const CommandSpec& spec) {
 // Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
 // or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
-// Whether the request is the EXEC of an internal client. That repeats a transaction with an
-// uncertain outcome if it finds no effect, so the first attempt must not take effect later. Within
-// one group, elections ensure that without a record.
+// Whether the request is an internal client's EXEC, whose outcome must be recorded. That client
+// retries after -UNCERTAIN if it finds no effect, so the first attempt must not take effect later.
+// Within one group, elections ensure that without a record.
 inline bool needs_commit_record(const Request& request) {
   return request.by_internal_client && request.client != nullptr;
 }
@@ -64,11 +63,9 @@ class ExecRequest {
   ExecRequest(ClientState& client, const Request& exec, const ShardEngine& engine);
 
   const Request& request() const { return request_; }
-  // Whether is_about_all() is true for some command.
   bool is_about_all() const { return about_all_; }
   // Whether some command has CommandSpec::locks_matches.
   bool locks_matches() const { return locks_matches_; }
-  // Whether some command may change keys.
   bool may_write() const { return may_write_; }
 
  private:

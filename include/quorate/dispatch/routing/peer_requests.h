@@ -8,13 +8,14 @@
 // order of the commands. With PeerService::forward_with_receipt a ReceiptId follows the request,
 // and `ending` may have the flags below.
 //
-// PeerService::forward_batches has several such requests. The responses of each turn are a part of
-// its response, in any order.
+// PeerService::forward_batches carries several such requests. Its response is streamed: each turn
+// sends the responses of the batches that have ended, in any order.
 //
 //   requests  = (claim varint, ReceiptId if the claim is new, request sized) …
 //   responses = (index of the request varint, response sized) …
 //
-// Claims count from 1, and 0 means no receipt. A receipt has its claim's number plus the index.
+// A claim is the 1-based index of a ReceiptId that batches of the call share, or 0 for no receipt.
+// A batch's receipt number is that ID's number plus the index of the batch.
 //
 // Decoding validates all input. A whole batch is malformed, and gets no response, if a command
 // is unknown, has no key, or belongs to another shard. Thread: the shard's.
@@ -34,14 +35,14 @@ class ShardEngine;
 class TurnBatches;
 
 inline constexpr uint8_t kBatchEndingMask = 0x0f;
-// The batch names another ballot than the coordinator's.
+// The batch was sent for another term than the leader's current one.
 inline constexpr uint8_t kBatchOfOtherTerm = 0x40;
-// A turn has timed out, so only the receipt tells what has taken effect.
+// The outcome is uncertain, so the sender must ask for the receipt to learn what took effect.
 inline constexpr uint8_t kBatchInDoubt = 0x80;
 
 // Decodes one command, adds it to the last batch of `run`, and returns its number of keys, or 0 if
 // it is malformed. `args` is scratch memory. All keys must belong to this shard, unless the command
-// is a script, which finds its keys itself, or has remote keys.
+// is a script, which finds its keys itself, or has keys of other shards.
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, RemoteKeys* remote_keys);
 
@@ -52,7 +53,6 @@ class PeerRequests {
 
   // REQUIRES: this object lives as long as requests arrive.
   void serve(cluster::PeerCalls& calls);
-  // Sends the responses of this turn.
   void flush();
 
  private:

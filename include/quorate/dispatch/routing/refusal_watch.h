@@ -1,6 +1,5 @@
-// RefusalWatch reports an event when a shard begins to refuse requests, and one when it has ended.
-// It follows the counters of errors, so the path of a request does not know it. Thread: the
-// shard's.
+// RefusalWatch logs an event when a shard begins to fail requests with errors such as -NOQUORUM or
+// -OOM, and when that ends. It polls the error counters once a second. Thread: the shard's.
 #pragma once
 
 #include <array>

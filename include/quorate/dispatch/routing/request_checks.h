@@ -25,14 +25,13 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
 // empty string.
 std::string owner_refusal(const Request& request, const ShardEngine& engine);
 
-// The error for a command that replaces or renumbers the keys of this region alone.
+// The error for a command, such as a load or SWAPDB, that would make linked regions diverge.
 inline constexpr std::string_view kNotWhileLinked =
     "ERR this store is linked to other regions, whose data would then differ: remove region-link, "
     "and run DYN.REGIONS FORGET for each of them first";
 
 // Reads this shard's keys of the request into memory, and blocks the thread meanwhile.
 runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request);
-// The error for a key that could not be loaded from disk.
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
 }
@@ -53,8 +52,8 @@ inline std::string misconf_text(const std::string& reason) {
 // Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
 bool replies_anyway(const CommandSpec* spec, Replies replies);
 
-// Whether the reply holds whatever the keys contain. Any other error, such as WRONGTYPE, may result
-// from a write that never commits. So may every reply of a script, which this does not recognize.
+// Whether the reply is a refusal, which does not depend on the data. Any other error, such as
+// WRONGTYPE, may result from a write that never commits. So may any reply of a script.
 bool is_independent_of_data(std::string_view reply);
 
 // Whether the request moves or copies a value that is too large for one turn. REQUIRES: its keys

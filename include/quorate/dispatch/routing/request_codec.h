@@ -23,7 +23,6 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Returns an upper bound for the bytes that encode_request() writes.
 size_t request_bytes_max(const Request& request);
 // Writes everything that precedes the arguments.
 void encode_request_head(const Request& request, object::PlaceWriter& out);
@@ -34,12 +33,12 @@ void encode_request(const Request& request, std::string& out);
 std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
                                       std::vector<std::string_view>& args);
 
-// Returns the key by which a script is routed that declares none. It views `args`.
+// Returns the key that routes a script without declared keys. It views `args`.
 object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db);
 
 using DecodedKeys = boost::container::small_vector<object::Key, 1>;
-// Decodes a request and computes its keys, which `keys` receives. Also returns nothing unless the
-// command uses data, and has a key or is a script.
+// Like decode_request(), but also computes the keys into `keys`. It also returns nothing if the
+// command uses no data, or has no key and is not a script.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
                                             std::vector<std::string_view>& args, DecodedKeys& keys);
 

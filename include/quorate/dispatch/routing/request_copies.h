@@ -75,7 +75,7 @@ class RequestCopies {
     for (Item& item : items_) item.request.db = move(item.request.db);
     for (object::Key& key : keys_) key = move(key);
   }
-  // The same after a change of the colocation rules.
+  // Computes the slots of the keys again, after a change of the colocation rules.
   void follow_rules(const KeyPlacement& placement) {
     for (object::Key& key : keys_) key = placement.key(key.name, key.db);
   }
@@ -93,8 +93,7 @@ class RequestCopies {
     Request request;
     size_t first_arg = 0, first_key = 0;
   };
-  // The initial capacity. Growing from zero would cause most of the allocations of a short
-  // pipeline.
+  // The initial capacity, which saves a short pipeline most of its allocations.
   static constexpr size_t kRequests = 8;
   static constexpr size_t kBytes = kRequests * 128;
 
@@ -106,7 +105,7 @@ class RequestCopies {
     items_.push_back({request, first_arg, keys_.size()});
     size_t arg = 0;
     for (const object::Key& key : request.keys) {
-      // Keys are arguments, mostly in the same order. Equal keys may share one argument.
+      // Find the argument that has the key's name. Keys are mostly in the order of the arguments.
       while (request.args[arg].data() != key.name.data() && request.args[arg] != key.name) {
         arg = arg + 1 == request.args.size() ? 0 : arg + 1;
       }

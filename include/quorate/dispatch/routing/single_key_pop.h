@@ -55,8 +55,8 @@ class SingleKeyPop {
   }
 
  private:
-  // Repeats the options before STREAMS, where they override the earlier ones. If nothing is left,
-  // one entry is read, which shows whether the stream has an error.
+  // Limits the read to what is left of MAXCOUNT and MAXSIZE, by options that override the earlier
+  // ones. If nothing is left, one entry is still read, to detect an error of the stream.
   void limit_to(const StreamReadBudget& left, const Request& whole) {
     const auto options = parse_stream_read(whole.args, whole.spec->may_write());
     if (!options) return;
@@ -107,7 +107,7 @@ class StreamReplies {
 
   const StreamReadBudget& budget() const { return budget_; }
   size_t bytes() const { return streams_.size(); }
-  // Whether the remaining streams must not be read, because that would deliver their entries.
+  // Whether XREADGROUP has reached its limit. Reading more streams would mark entries as delivered.
   bool is_complete() const { return is_of_group_ && budget_.is_spent(); }
   void add(std::string_view reply) {
     if (is_null_reply(reply)) return;

@@ -6,9 +6,9 @@
 //
 // The node gathers the part from its own shards, for all of the slots or for none. It responds with
 // -TRYAGAIN unless it coordinates every one of them, so no slot is covered twice or missed even if
-// two nodes have different views of the cluster. It also responds with -TRYAGAIN until the slots
-// are settled, so no acknowledged key is missed. If the part is too large for one message, the
-// response is "-SPLIT n", and the sender requests about an n-th of the slots at a time.
+// two nodes have different views of the cluster. It does the same until it has caught up on the
+// slots, so no acknowledged key is missed. If the part is too large for one message, the response
+// is "-SPLIT n", and the sender requests about an n-th of the slots at a time.
 //
 // Decoding validates all input, and a malformed request gets no response. Thread: the shard's.
 #pragma once
@@ -63,9 +63,9 @@ std::string encode_slot_request(const object::SlotSet& slots, const Request& req
 // Returns null if the request is malformed. The result views `body`.
 std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine);
 
-// Waits until the shard has applied or erased the intents that it has in these slots now, and
-// returns false after the timeout. A receipt may have acknowledged their transactions already. An
-// intent waits for no lock, so a caller with locks cannot deadlock.
+// Waits until the prepared transactions that these slots have now are applied or aborted, because
+// their clients may already have a reply. Returns false after the timeout. They wait for no lock,
+// so a caller that holds locks cannot deadlock.
 runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 
@@ -74,13 +74,12 @@ runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& s
 void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done);
 
-// Runs the request for these slots on `node`, or on this node if that is empty, provided that they
-// are settled there. Only a failure may be reported before this returns.
+// Runs the request for these slots on `node`, or here if that is empty, provided that it leads them
+// and has caught up. Only a failure may be reported before this returns.
 void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done);
 
-// Serves the requests of other nodes.
 void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -30,11 +30,11 @@ class Speculation {
 
   void abandon() { abandoned_ = true; }
   bool is_abandoned() const { return abandoned_; }
-  // Notes that a key was used without a lease. Only the replication of a change can then prove that
-  // this node still coordinates it, so a speculation that changes nothing is abandoned.
+  // Notes that a key was read without a lease. Only a commit can then prove that this node is still
+  // the leader, so the speculation is abandoned if it changes nothing.
   void note_unleased_key() { needs_change_ = true; }
-  // Whether the key is in the group of all keys so far. An election could otherwise discard only a
-  // part of the changes.
+  // Whether the key is in the same group as all keys so far. Changes in two groups would not be
+  // atomic, because an election could discard those of one.
   bool stays_in_group(const object::Key& key);
   void note_counted_call(const CommandSpec& spec) { counted_calls_.push_back(&spec); }
   // Keeps the changes and returns true, or undoes them.

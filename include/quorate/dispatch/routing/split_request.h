@@ -44,8 +44,8 @@ class SplitRequest {
   // Whether the command can be split and has the right number of arguments for each key. If the
   // number is wrong, the command runs whole and its handler reports the error.
   static bool divides(const Request& request);
-  // Whether the request cannot be atomic in the cluster as it is now: its connection has quorums of
-  // its own, it is a read that need not see the latest writes, or one of its keys has stand-ins.
+  // Whether the request must be split and lose its atomicity: its connection has other quorums than
+  // the cluster, it is a read with R + W <= N, or one of its keys has stand-ins.
   static bool must_run_per_key(ShardEngine& engine, const Request& request);
   // Whether a later attempt may succeed after this error. Sloppy keys get stand-ins as soon as the
   // failure of their replicas is detected.

@@ -20,7 +20,7 @@ class TurnBatches {
  public:
   // Returns the run to which the caller adds a batch of that node.
   const std::shared_ptr<BatchRun>& open(ShardEngine& engine, const object::NodeId& peer);
-  // Starts all runs, in the order in which they were opened. REQUIRES: their batches are complete.
+  // Starts all runs, in the order in which they were opened. REQUIRES: all requests are added.
   void start();
 
  private:

@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/replication/hinted_handoff.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/commit_records.h"
@@ -477,6 +478,7 @@ uint64_t ShardCluster::last_seen_watermark(const NodeId& node) {
 }
 
 ClusterStats ShardCluster::stats() const {
+  QUORATE_ASSERT(view_ != nullptr);
   ClusterStats stats;
   stats.reads = reads_.statistics().checks;
   stats.reads_failed = reads_.statistics().failed;

@@ -4,10 +4,12 @@
 #include <utility>
 
 #include "quorate/coordinator/locks/slot_lock.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::coordinator {
 
 void SlotQueues::add(std::vector<object::Key> keys, ShardCoordinator::Run run) {
+  QUORATE_ASSERT(!keys.empty());
   const uint16_t slot = keys.front().slot;
   std::list<Task>& queue = queues_[slot];
   queue.push_back({std::move(keys), std::move(run)});

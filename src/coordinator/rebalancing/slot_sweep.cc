@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/repair/slot_source.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/store/cache_budget.h"
 
 namespace quorate::coordinator {
@@ -239,6 +240,7 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
 // Only tombstones wait for other regions. A slot may be dropped without them.
 void SlotSweep::query_regions(const std::shared_ptr<Round>& round) {
   if (!view_->regions().is_linked()) return end_queries(round);
+  QUORATE_ASSERT(regions_ != nullptr);
   regions_->confirm(round->slots, [this, round](const object::SlotSet& confirmed) {
     round->too_early = round->too_early || 2 * confirmed.size() < round->slots.size();
     for (size_t i = 0; i < round->slots.size(); ++i) {

@@ -98,6 +98,7 @@ void Replicator::require_copies(uint16_t number, unsigned copies) {
 }
 
 void Replicator::send_turn(uint16_t slot, size_t bytes) {
+  QUORATE_ASSERT(bytes != 0);
   const uint16_t number = map_->group_of_slot[slot];
   const ReplicaMap::Group& group = tracker_.groups()[number];
   require_copies(number, std::max(group.copies_max(), group.majority()));

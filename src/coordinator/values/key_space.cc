@@ -443,6 +443,7 @@ bool KeySpace::keeps_rest(const KeyRef& ref, size_t gone) const {
 }
 
 void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
+  QUORATE_ASSERT(ref.exists && !store_.replicated());
   const storage::Collection& all = elements(ref);
   storage::Collection rest(all.tree().context());
   for (const std::string& id : ids) rest.set(id, *all.find(id));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/assert.h"
 
 #include "dispatch/messages/broadcast.h"
 
@@ -15,6 +16,7 @@ Outbox::~Outbox() = default;
 
 void Outbox::serve_peers() {
   if (engine_.shard() != 0) return;
+  QUORATE_ASSERT(engine_.shard_cluster() != nullptr);
   broadcast_ = std::make_unique<Broadcast>(engine_);
   interest_ = std::make_unique<InterestGrantor>(engine_);
 }

@@ -65,7 +65,7 @@ bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, ErrorC
 SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
                            std::shared_ptr<ReplySink> reply_sink)
     : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
-  QUORATE_ASSERT(part_spec_ != nullptr);
+  QUORATE_ASSERT(part_spec_ != nullptr && divides(request));
   const Combine how = request.spec->combine;
   auto budget = reply_sink->budget();
   parts_ = std::make_shared<ReplyParts>(

@@ -63,7 +63,8 @@ Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
     connection.run_here(malformed);
     return Dispatch::go_on;
   }
-  // Messages for a waiting client are sent at once, so no reply may be pending before them.
+  // A pop may wait only once the earlier requests have their replies, because pushed messages are
+  // sent at once while it waits.
   const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
   if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
     return parts.router.run_in_cluster(request);
@@ -155,7 +156,8 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
   co_return std::move(reply_).value_or("");
 }
 
-// A wait at another node may end meanwhile, and is then renewed in the old slot.
+// The waits are ended twice, because one at another node may expire during the move, and is then
+// registered again for the old slot.
 runtime::Async<void> BlockingPop::follow_moving_keys() {
   state_ = State::trying;
   is_leaving_keys_ = false;
@@ -193,7 +195,7 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   for (size_t i = 0; i < keys_.size() && (keys.empty() || reads_streams() || is_whole); ++i) {
     if (std::exchange(keys_[i].due, false)) keys.push_back(i);
   }
-  // What a pop or a consumer group has delivered cannot be refused any more.
+  // A pop or XREADGROUP has already consumed what it returns, so its reply has no size limit.
   const size_t bytes_max = spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_);
   StreamReplies streams(request());
   std::string found;
@@ -233,7 +235,7 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
 
 // ---- waiting at the coordinator
 
-// A loose pop would have no receipt.
+// Without a majority quorum a retried pop cannot be deduplicated, so it may not wait at the leader.
 bool BlockingPop::can_park() const {
   const Destination at = owner_of(0);
   const auto is_there = [&](const object::Key& key) {

@@ -21,7 +21,8 @@ bool discards_uncommitted_writes(ShardEngine& engine) {
   return view.may_discard_writes() && !view.conflict_policies().any_sloppy();
 }
 
-// MGET, MSET and their relatives can still run key by key when they cannot be atomic any more.
+// Whether MGET, MSET or a similar command may have to run key by key, because its keys have sloppy
+// quorums or too few healthy replicas.
 bool may_have_to_split(ShardEngine& engine, const Request& request) {
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
   const bool writes = request.spec->may_write();
@@ -38,8 +39,9 @@ Destination coordinator_of(ShardEngine& engine, const Request& request) {
   return coordinator_of(engine, request.keys[0], request.quorums);
 }
 
-// A read that cannot run at once runs at a replica on this node, unless that could cost its
-// successors a round trip each: a write would have to wait for it, and so would a quorum read.
+// A read prefers this node's replica, even if it needs a quorum read there. But it goes to the
+// leader if later requests of its pipeline would otherwise have to wait for it, a round trip each.
+// That is so if a write follows it, or if this node has no read lease.
 Destination destination_of(ShardEngine& engine, const Request& request,
                            const Destination& coordinator) {
   const CommandSpec& spec = *request.spec;
@@ -80,8 +82,8 @@ bool fits_into_batch(ShardEngine& engine, const Request& request) {
   });
 }
 
-// In a cluster every database but the first is one slot, and a script for Redis Cluster must keep
-// to one slot.
+// A script cannot leave its group in a database other than 0, which is stored in one slot, or with
+// `cluster-enabled yes`, where it must keep to one slot.
 bool leaves_its_group(const ShardEngine& engine, const Request& request) {
   return (request.has_scripts || runs_script(*request.spec)) && request.db == 0 &&
          !engine.settings().redirects;

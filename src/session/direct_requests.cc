@@ -13,8 +13,9 @@
 
 namespace quorate::redis {
 
-// Without a lease, only the commit of a change proves that the request has read current values. One
-// that changes nothing must then run again, so it must not have published a message.
+// A write may run without the leader lease, because its commit proves that it has read current
+// values. If it then changes nothing, it runs again after a quorum read. A request that may publish
+// must not run twice, so it needs the lease, as a read does.
 bool DirectRequests::admits(const Request& request) {
   using Need = coordinator::Admission::Need;
   const CommandSpec& spec = *request.spec;

@@ -20,7 +20,7 @@ using coordinator::ReceiptClient;
 
 // A call takes no further batch at this size. A larger batch travels alone, which saves a copy.
 constexpr size_t kCallBytes = size_t{64} << 10;
-// A long script runs in slices, so its node is not silent meanwhile.
+// The timeout of a call with a script. A long script yields, so its node keeps answering probes.
 constexpr uint64_t kScriptUs = cluster::CallTimeout::kBusyUsMax;
 
 using KeptResponse = std::expected<std::string, cluster::CallFailure>;
@@ -119,8 +119,9 @@ void Forwarder::add_to_call(std::shared_ptr<RoutedBatch> batch) {
   }
 }
 
-// Without a receipt, a lost response or a commit that times out would make the batch uncertain,
-// even if it only reads. So it is retried instead if the term will soon be known.
+// Adds the batch to the call, and returns false if it goes back to its sender instead. That happens
+// if this node is about to learn the leader's term, which it needs to ask for a receipt. Without a
+// receipt, a lost response or a commit that times out would make the batch uncertain.
 bool Forwarder::join(Call& call, std::shared_ptr<RoutedBatch> batch) {
   const uint64_t group = batch->may_have_receipt ? batch->destination().group : 0;
   const auto known =

@@ -58,7 +58,8 @@ ParkedPops::PopRef ParkedPops::decode(std::string_view fields) {
   return pop;
 }
 
-// A command that has not run can only run in a later turn than the one that this names.
+// For a command that has not run, the response also names the last committed turn. The command can
+// only run in a later one, which bounds the search for its receipt.
 std::string ParkedPops::status_of(const Pop& pop) const {
   const bool is_idle = pop.run == nullptr && pop.status != PopStatus::replied;
   const bool waits = pop.status == PopStatus::waiting;
@@ -72,7 +73,8 @@ std::string ParkedPops::status_of(const Pop& pop) const {
 
 // ---- waiting
 
-// KeyWaits finds the elements that a key has already, but not the new entries of a stream.
+// KeyWaits wakes a pop whose key already has elements, but not a read of a stream. So each stream
+// is tried at once.
 void ParkedPops::park(const PopRef& pop) {
   pops_[pop->id] = pop;
   pop->is_due.assign(pop->parts.size(), SingleKeyPop::reads_streams(*pop->parts.request(0).spec));
@@ -112,7 +114,8 @@ bool ParkedPops::may_wait(const Pop& pop) const {
           cluster.terms().serves({pop.receipt.group, pop.receipt.round}));
 }
 
-// Does whatever is due, unless a run is under way.
+// Takes the next step, unless a run is under way: it tries the keys that have changed, puts back
+// what nobody collects, or responds to the sender.
 void ParkedPops::advance(const PopRef& pop) {
   const auto is_idle = [&] { return pop->run == nullptr && pop->status == PopStatus::waiting; };
   if (is_idle() && !may_wait(*pop)) stop_waiting(*pop, PopStatus::released);
@@ -224,7 +227,8 @@ void ParkedPops::on_attempt_ended(const PopRef& pop, const BatchRun& run) {
   stop_waiting(*pop, PopStatus::replied);
 }
 
-// The put-back is refused if the sender has asked for the receipt, and so has the elements.
+// The put-back is refused if the sender has asked for the receipt, because the client then gets the
+// elements from that receipt.
 void ParkedPops::on_put_back(const PopRef& pop, const BatchRun& run) {
   if (run.is_uncertain(BatchRun::kSoleBatch)) {
     stop_waiting(*pop, PopStatus::unknown);

@@ -84,7 +84,8 @@ bool Pipeline::run_directly(const Request& request) {
     defer = [this, &request] { return defer_script(request); };
     if (request.spec->may_write()) written.note_everywhere();
   }
-  // The client's own messages follow its reply. The send window limits what the request writes.
+  // The reply is reserved first, so that a message which the request publishes to its own client
+  // follows it. The arguments are not copied, so they count as no bytes in flight.
   PendingReply& place = connection_.reserve_in_flight(0);
   const DirectRequests::Outcome outcome =
       direct.run(connection_, request, place, order_.direct_requests(), std::move(defer));
@@ -100,7 +101,8 @@ bool Pipeline::run_directly(const Request& request) {
   return true;
 }
 
-// A transaction that is refused has had no effect, so the script is routed again.
+// The script has become a distributed transaction. If that is refused, it has had no effect, and
+// the script is routed again.
 Finish Pipeline::defer_script(const Request& request) {
   const auto copy = std::make_shared<RequestCopies>();
   copy->add(request);

@@ -35,7 +35,8 @@ bool PipelineSegment::add(const Request& request) {
   return true;
 }
 
-// The work for requests beyond the prefix is wasted, so the window follows the prefixes' lengths.
+// Each attempt completes only a prefix of the requests that it tries, and wastes the work for the
+// rest. So the next attempt tries about twice as many as the last one has completed.
 runtime::Async<bool> PipelineSegment::run() {
   copies_.seal();
   std::vector<Request> requests;

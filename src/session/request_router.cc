@@ -119,8 +119,9 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   return Dispatch::go_on;
 }
 
-// The command becomes a transaction unless it finds all its keys on this shard. A batch would not
-// do, because the next batch for the same shard could overtake a request that it refuses.
+// Runs a command that may reach keys which it does not name, or move a large value. It becomes a
+// transaction unless it finds all its keys on this shard. It cannot go into a batch, because the
+// next batch could overtake it if the shard refused it.
 Dispatch RequestRouter::run_with_links(const Request& request) {
   if (replies_.has_pending()) return Dispatch::stop;
   if (engine_.coordinator().ready(request.keys) &&
@@ -142,12 +143,13 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
-  // Only direct requests and those in batches begin while an earlier PUBLISH waits for its reply.
+  // A PUBLISH waits for all earlier replies, except for those of other PUBLISH commands.
   const bool has_such_requests = pipeline_->is_retrying() || !pipeline_->order().empty();
   if (publishes_ == 0 ? replies_.has_pending() : has_such_requests) return Dispatch::stop;
   size_t bytes = 0;
   for (const std::string_view arg : request.args) bytes += arg.size();
-  // The client's own messages follow its reply.
+  // The reply is reserved first, so that it precedes the message if the client has subscribed to
+  // it.
   PendingReply& place = connection_.reserve_in_flight(bytes);
   const cluster::ClusterView& view = engine_.cluster().view();
   const unsigned copies = engine_.outbox().needed_copies(request.quorums);

@@ -24,7 +24,8 @@ constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
 constexpr std::string_view kUnreachable = RetryQueue::kUnreachable;
 
-// No election discards such a write, so it may take effect although no receipt says so.
+// Whether the write may need no majority. No election discards such a write, so a missing receipt
+// does not prove that it has had no effect.
 bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
   if (!request.quorums.empty()) return true;
   const cluster::ConflictPolicies& policies = engine.shard_cluster()->view()->conflict_policies();
@@ -160,8 +161,9 @@ void RoutedBatch::on_replies(std::string_view response) {
   skip_from(i);
 }
 
-// A read whose reply was not recorded is sent again only if no later request has run. A coordinator
-// that has responded has not crashed.
+// The receipt has the replies of the requests that have run, but may lack those of reads. Such a
+// read is sent again only if no later request has run. A script that has not run is sent again
+// unless it may have crashed the leader, which `has_response` rules out.
 void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool has_response) {
   size_t ran = std::min(replies.size(), items_.size());
   for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {

@@ -56,7 +56,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     bool any = false;  // A script or a request with several keys is among them.
   };
 
-  // A batch whose id has no connection keeps only the order of each key. That is so on a lone node.
+  // If `id.connection` is 0, as on a lone node, only the requests for the same key keep their
+  // order.
   RoutedBatch(std::shared_ptr<Connection> connection, std::shared_ptr<BatchSender> sender,
               CompletedScripts& completed, const Destination& to, const BatchId& id);
 
@@ -68,7 +69,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   EarlierRequests summary;
   // The Pipeline sets this for a read whose coordinator is not the destination.
   bool has_replica_reads = false;
-  // The Pipeline clears this for a script that must run as a distributed transaction.
+  // The Pipeline clears this for a script in a cluster whose writes need no majority.
   bool may_have_receipt = true;
 
   // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
@@ -91,7 +92,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   std::string_view message() const { return {message_.data(), message_.size()}; }
   void append_to_message(const coordinator::ReceiptId& id);
   bool may_publish_messages() const { return may_publish_; }
-  // A batch also waits for those before it, which may have scripts.
+  // Whether the response may be delayed by a script, in this batch or in an earlier one.
   bool may_wait_for_script() const { return has_scripts_ || id_.previous != 0; }
   // The receipt then takes the place of the response.
   void set_receipt(coordinator::RecordedReplies replies) {

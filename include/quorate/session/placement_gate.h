@@ -25,8 +25,8 @@ class PlacementGate {
   std::optional<Dispatch> intercept(Connection& connection, const Request& request,
                                     bool uses_any_keys = false);
   // Applies a new state of the rules to the shard and its sessions. `has_served` is false for a
-  // node that has just started or joined, and so cannot know what it has confirmed.
-  // REQUIRES: no request has been parsed, and is yet to run.
+  // node that has just started or joined, and so does not know which steps of the change it has
+  // already confirmed. REQUIRES: no request has been parsed, and is yet to run.
   void follow(const cluster::Colocation& state, bool has_served);
   bool holds(uint64_t client_id) const { return held_.contains(client_id); }
 

@@ -18,9 +18,8 @@ constexpr size_t kKeysPerCommandMax = 6;
 
 }  // namespace
 
-PowerLossHistory::PowerLossHistory(uint64_t seed, Batches batches)
-    : batches_(batches),
-      random_(runtime::make_seeded_random(seed * 11 + 3)),
+PowerLossHistory::PowerLossHistory(uint64_t seed)
+    : random_(runtime::make_seeded_random(seed * 11 + 3)),
       world_(seed * 11 + 4),
       node_(world_, seed) {
   keys_ = static_cast<unsigned>(20 + below(200));
@@ -76,8 +75,7 @@ void PowerLossHistory::draw_options() {
   options_.store.checkpoint_growth_percent = 0;
   if (chance(50)) options_.store.checkpoint_whole_slot_keys = 0;
   options_.store.checkpoint_bytes_min = uint64_t{4} << (10 + below(8));
-  if (batches_ == Batches::mixed && chance(50))
-    options_.store.checkpoint_batch_bytes = uint64_t{64} << below(10);
+  if (chance(50)) options_.store.checkpoint_batch_bytes = uint64_t{64} << below(10);
 }
 
 // Recovers, sometimes only after further crashes on the way.

@@ -29,9 +29,7 @@ namespace quorate::sim {
 
 class PowerLossHistory {
  public:
-  // What a checkpoint commits at once: all it has, in most histories, or in some of them little.
-  enum class Batches : uint8_t { large, mixed };
-  explicit PowerLossHistory(uint64_t seed, Batches batches = Batches::mixed);
+  explicit PowerLossHistory(uint64_t seed);
 
   // What went wrong; empty: nothing.
   std::string run();
@@ -90,7 +88,6 @@ class PowerLossHistory {
   void check_dot(const Change& change);
   void check_contents();
 
-  const Batches batches_;
   std::unique_ptr<runtime::Random> random_;
   SimWorld world_;
   SimNode node_;

@@ -52,15 +52,6 @@ TEST(PowerLoss, LosesNothingThatWasPromised) {
   }
 }
 
-// Key counts were wrong after these: of a database that came up while a checkpoint took its slot in
-// parts (2371), of keys with an expiry in such a slot (748, 867, 1033, 1934).
-TEST(PowerLoss, SeedsThatOnceFailedDoNot) {
-  for (const uint64_t seed : {748, 867, 1033, 1934, 2371}) {
-    PowerLossHistory history(seed, PowerLossHistory::Batches::large);  // as they were then
-    EXPECT_EQ(history.run(), "") << seed;
-  }
-}
-
 // On a full disk one shard cannot journal the `done` marker of a transaction, while the others
 // checkpoint and remove the journal segments that have theirs.
 TEST(PowerLoss, KeepsATransactionWhoseMarkerOneShardCannotJournal) {

@@ -49,6 +49,7 @@ class DrivenNode {
   }
   SimLoop& loop() { return *node_.shards()[0].loop; }
   const storage::ShardStore& store() { return *node_.shards()[0].store; }
+  SimWorker& checkpoint_worker() { return node_.checkpoint_worker(); }
   FaultyRowStore& rows() { return node_.rows(); }
   const storage::Entry* find(std::string_view name) { return node_.find(name); }
   object::Key key(std::string_view name) const { return node_.key(name); }

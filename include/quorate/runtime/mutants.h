@@ -19,6 +19,8 @@ enum class Mutant : uint8_t {
   epoch_reused,          // the epoch is reused after an unclean stop, so dots repeat
   clock_without_rows,    // a slot's saved clock covers changes that its saved rows lack
   rows_ahead_trusted,    // recovery trusts a record's Before although rows may be newer
+  dirty_expiries_saved,  // a slot's saved count of expiries includes those that its rows lack
+  new_database_trusted,  // a database that begins during a slot's checkpoint is not marked as ahead
   shared_row_unread,     // hashes collide, and a key is written without reading the shared row
   // These affect large collections.
   split_segment_emptied,       // the rest of a segment that is being split loses its saved elements

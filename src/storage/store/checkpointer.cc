@@ -320,7 +320,8 @@ bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
     }
   }
   // Rows that were ahead of their clock stay so until the whole journal has been replayed.
-  if (in_parts_ || !is_in_recovery_) set_rows_ahead(slot, in_parts_);
+  const bool is_marked = in_parts_ && runtime::mutant(runtime::Mutant::new_database_trusted);
+  if ((in_parts_ || !is_in_recovery_) && !is_marked) set_rows_ahead(slot, in_parts_);
   if (slot_touched_) save_counts(slot);
   if (slot_touched_ || sweeps_all_) batch_->swept.push_back(slot);
   if (!clock_.empty()) {
@@ -506,8 +507,11 @@ void Checkpointer::save_counts(uint16_t slot) {
     const SlotCounts& counts = core_.table().counts(db, slot);
     object::CausalContext flushed = store_.contexts().take_flushes_to_save(slot, db);
     if (counts.on_disk == 0 && flushed.empty()) continue;
-    saved.push_back({db, counts.on_disk, std::min(counts.volatile_on_disk, counts.on_disk),
-                     counts.next_expiry_ms, counts.rows_ahead, counts.rows_shared,
+    const uint32_t expiring = runtime::mutant(runtime::Mutant::dirty_expiries_saved)
+                                  ? counts.volatile_keys
+                                  : counts.volatile_on_disk;
+    saved.push_back({db, counts.on_disk, std::min(expiring, counts.on_disk), counts.next_expiry_ms,
+                     counts.rows_ahead, counts.rows_shared,
                      std::min(counts.tombstones_on_disk, counts.on_disk), std::move(flushed),
                      store_.contexts().keys_see_ahead(slot, db)});
   }

@@ -125,19 +125,19 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
 void ClusterView::set_groups(const ClusterView* previous) {
   const Configuration& now = *configuration_;
   if (previous != nullptr && previous->ring_ == ring_ && previous->ring_digest_ == ring_digest_ &&
-      previous->has_one_coordinator() == has_one_coordinator()) {
+      previous->has_one_leader() == has_one_leader()) {
     groups_ = previous->groups_;
     closing_groups_ = previous->closing_groups_;
     return;
   }
-  groups_ = std::make_shared<const SlotGroups>(*ring_, has_one_coordinator(), now.generation);
+  groups_ = std::make_shared<const SlotGroups>(*ring_, has_one_leader(), now.generation);
   if (!handing_over_ || now.generation == 0) return;
-  closing_groups_ = std::make_shared<const SlotGroups>(
-      *other_->ring, now.other.has_one_coordinator(), now.generation - 1);
+  closing_groups_ = std::make_shared<const SlotGroups>(*other_->ring, now.other.has_one_leader(),
+                                                       now.generation - 1);
 }
 
 Place ClusterView::closer(uint16_t first_slot) const {
-  const bool has_one_group = configuration_->other.has_one_coordinator();
+  const bool has_one_group = configuration_->other.has_one_leader();
   const auto rank_of = [&](Place of) {
     const Node& node = members_[of];
     return std::tuple(node.is_given_up, node.liveness,
@@ -198,7 +198,7 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
 }
 
 bool ClusterView::are_in_one_group(std::span<const object::Key> keys) const {
-  if (!may_discard_writes() || has_one_coordinator()) return true;
+  if (!may_discard_writes() || has_one_leader()) return true;
   return std::ranges::all_of(
       keys, [&](const object::Key& key) { return group_of(key.slot) == group_of(keys[0].slot); });
 }
@@ -228,7 +228,7 @@ void ClusterView::set_members(const Source& source) {
 
 // The ring's members are sorted by id, which therefore breaks ties.
 void ClusterView::set_common_list() {
-  if (!configuration_->active.has_one_coordinator()) return;
+  if (!configuration_->active.has_one_leader()) return;
   common_list_.resize(on_ring().size());
   std::iota(common_list_.begin(), common_list_.end(), Place{0});
   std::ranges::stable_sort(common_list_, std::greater(), [&](Place of) {
@@ -241,8 +241,8 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     node.liveness = node.is_superseded || !node.has_record ? Liveness::dead : liveness(node.id);
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
-  const bool has_probation = has_elections_ && !has_one_coordinator();
-  coordinated_.assign(on_ring().size(), {});
+  const bool has_probation = has_elections_ && !has_one_leader();
+  led_slots_.assign(on_ring().size(), {});
   for (const Range range : ranges()) {
     const uint16_t own = range.front();
     const uint16_t first_slot = has_elections_ ? groups_->of(own).first_slot : own;
@@ -256,9 +256,9 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     };
     std::fill_n(&healthy_replicas_[own], range.size(), static_cast<uint8_t>(count_healthy(list)));
     const auto best = std::ranges::min_element(list, {}, rank_of);
-    std::fill_n(&coordinators_[own], range.size(), best == list.end() ? kNobody : *best);
+    std::fill_n(&leaders_[own], range.size(), best == list.end() ? kNobody : *best);
     if (best == list.end()) continue;
-    for (const uint16_t slot : range) coordinated_[*best].add(slot);
+    for (const uint16_t slot : range) led_slots_[*best].add(slot);
   }
   choose_stand_ins();
 }
@@ -273,9 +273,9 @@ unsigned ClusterView::count_healthy(std::span<const Place> list) const {
       std::ranges::count_if(list, [this](Place of) { return members_[of].healthy(); }));
 }
 
-bool ClusterView::self_coordinates(const object::SlotSet& slots) const {
+bool ClusterView::self_leads(const object::SlotSet& slots) const {
   object::SlotSet others = slots;
-  if (self_ < coordinated_.size()) others.remove(coordinated_[self_]);
+  if (self_ < led_slots_.size()) others.remove(led_slots_[self_]);
   return others.empty();
 }
 

@@ -194,7 +194,7 @@ void GossipOfMembers::announce(const Member& record) {
 }
 
 // Sends to all members that are not dead at once, because commands stall while members disagree
-// about a slot's coordinator. The gossip rounds make up for lost messages.
+// about a slot's leader. The gossip rounds make up for lost messages.
 void GossipOfMembers::broadcast(const News& news) {
   for (const NodeId& peer : others_) {
     if (liveness(peer) != Liveness::dead) send_only(peer, {Kind::news, 0, {}, 0, news});
@@ -364,7 +364,7 @@ void GossipOfMembers::conclude_doubt(const NodeId& member) {
   ++statistics_.probes_failed;
   if (now_us() > doubt.due_us + kLatenessUs) return change_health(1);
   accuse(member);
-  // An election waits until its voters suspect the coordinator, and a round reaches only some.
+  // An election waits until its voters suspect the leader, and a round reaches only some.
   if (liveness(member) != Liveness::suspected || others_.size() <= settings_.round_peers) return;
   broadcast({{{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_}}, {}, {}});
 }

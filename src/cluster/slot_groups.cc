@@ -18,7 +18,7 @@ void mix_into(GroupId& id, uint64_t value) {
 
 }  // namespace
 
-SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator, uint64_t generation) {
+SlotGroups::SlotGroups(const Ring& ring, bool has_one_leader, uint64_t generation) {
   if (runtime::mutant(runtime::Mutant::generation_ignored)) generation = 0;
   using Replicas = boost::container::static_vector<Ring::Place, Ring::kReplicasMax>;
   std::map<Replicas, uint16_t> indexes;
@@ -30,7 +30,7 @@ SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator, uint64_t gene
       continue;
     }
     Replicas replicas(list.begin(), list.end());
-    std::sort(replicas.begin() + (has_one_coordinator || list.empty() ? 0 : 1), replicas.end());
+    std::sort(replicas.begin() + (has_one_leader || list.empty() ? 0 : 1), replicas.end());
     const auto [at, is_new] = indexes.try_emplace(replicas, static_cast<uint16_t>(groups_.size()));
     if (is_new) {
       Group& group = groups_.emplace_back(Group{generation, slot});

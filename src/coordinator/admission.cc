@@ -57,7 +57,7 @@ struct Admission::Ticket {
   boost::container::small_vector<Progress, 1> keys;
   Need need = Need::read;
   QuorumChoice own;
-  ShardCoordinator::Run run;       // null from look_ahead() until admit()
+  ShardScheduler::Run run;         // null from look_ahead() until admit()
   std::vector<std::string> names;  // copies of the key names, for look_ahead() only
   runtime::Status status;
   size_t waits = 0;
@@ -80,9 +80,9 @@ struct Admission::LargeRead {
 
 Admission::Admission(Parts parts)
     : parts_(parts),
-      clock_(parts.coordinator.loop().clock()),
-      intents_(parts.coordinator.store().elections().intents()),
-      send_window_(parts.coordinator.loop(), parts.replicator) {}
+      clock_(parts.scheduler.loop().clock()),
+      intents_(parts.scheduler.store().elections().intents()),
+      send_window_(parts.scheduler.loop(), parts.replicator) {}
 
 // If this process was stopped or got no CPU time, another node may have become the leader
 // meanwhile. The view does not show that yet, and old requests in the sockets are read first.
@@ -110,7 +110,7 @@ void Admission::end_large_reads() {
     if (read->ended || !is_current(read->at.key, Certainty::to_read)) return read->ended;
     read->ended = true;
     read->at.loaded = false;
-    parts_.coordinator.loop().post([this, ticket = read->ticket] { resume(ticket); });
+    parts_.scheduler.loop().post([this, ticket = read->ticket] { resume(ticket); });
     return true;
   });
 }
@@ -121,7 +121,7 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
   if (has_intent(key)) [[unlikely]]
     return false;
-  if (!view_->self_coordinates(slot)) {
+  if (!view_->self_leads(slot)) {
     return wanted != Certainty::to_change && trusts_clock() &&
            parts_.replica_reads.leases().may_read(key, now_us());
   }
@@ -152,7 +152,7 @@ object::SlotSet Admission::leased_slots(uint64_t now_us) const {
 }
 
 bool Admission::has_intent(const object::Key& key) const {
-  const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
+  const uint64_t seed = parts_.scheduler.store().shape().hash_seed;
   return storage::is_locked_by_intent(intents_, key, seed) &&
          !runtime::mutant(runtime::Mutant::intent_ignored);
 }
@@ -175,12 +175,12 @@ bool Admission::shows_uncommitted(const object::Key& key) const {
 }
 
 bool Admission::is_collection(const object::Key& key) const {
-  const storage::Entry* const entry = parts_.coordinator.store().find(key);
+  const storage::Entry* const entry = parts_.scheduler.store().find(key);
   return entry != nullptr && entry->form() == storage::Form::collection;
 }
 
 bool Admission::has_expired(const object::Key& key) const {
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   const storage::Entry* const entry = store.find(key);
   return storage::is_visible(entry) && entry->expiry_ms() != 0 &&
          !entry->live_at(store.due_ms() + view_->clock().lag_ms);
@@ -189,14 +189,14 @@ bool Admission::has_expired(const object::Key& key) const {
 // ---- fast paths
 
 bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
-  if (is_closed() || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
+  if (is_closed() || view_->alone() || !parts_.scheduler.ready({&key, 1})) return false;
   if (need != Need::change) {
     return need == Need::read && own.empty() && is_current(key, Certainty::to_read_after_commit);
   }
   check_for_pause();
   return !is_blind() && is_current(key, Certainty::to_change) &&
          view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
-         can_store(parts_.coordinator.store()) && send_window_.is_open(key.slot) &&
+         can_store(parts_.scheduler.store()) && send_window_.is_open(key.slot) &&
          !meets_other_kind(key, own);
 }
 
@@ -211,9 +211,9 @@ bool Admission::meets_other_kind(const object::Key& key, QuorumChoice own) {
 bool Admission::rely_on(std::span<const uint16_t> slots) {
   if (view_->alone()) return true;
   check_for_pause();
-  const bool all = trusts_clock() && can_store(parts_.coordinator.store()) &&
+  const bool all = trusts_clock() && can_store(parts_.scheduler.store()) &&
                    std::ranges::all_of(slots, [&](uint16_t slot) {
-                     return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
+                     return view_->self_leads(slot) && parts_.settled.settled(slot) &&
                             view_->healthy_replicas(slot) >= view_->quorum().write;
                    });
   if (!all) std::ranges::for_each(slots, [this](uint16_t slot) { hurry(slot); });
@@ -247,16 +247,16 @@ Admission::TicketRef Admission::look_ahead(std::span<const object::Key> keys, Ne
 }
 
 void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
-                      ShardCoordinator::Run run) {
+                      ShardScheduler::Run run) {
   admit(make_ticket(keys, need, own), std::move(run));
 }
 
-void Admission::admit(const TicketRef& ticket, ShardCoordinator::Run run) {
+void Admission::admit(const TicketRef& ticket, ShardScheduler::Run run) {
   ticket->run = std::move(run);
   for (Progress& at : ticket->keys) {
     at.loaded = false;
     // A loaded key must not leave memory while the command waits for another key.
-    if (ticket->keys.size() > 1) parts_.coordinator.store().pins().retain(at.key.slot);
+    if (ticket->keys.size() > 1) parts_.scheduler.store().pins().retain(at.key.slot);
   }
   if (ticket->waits != 0) return;  // The loads and reads of look_ahead() will resume the ticket.
   if (!ticket->changes()) return check(ticket);
@@ -288,7 +288,7 @@ void Admission::finish(Ticket& ticket) {
   QUORATE_ASSERT(ticket.waits == 0 && ticket.run != nullptr);  // a command runs exactly once
   std::exchange(ticket.run, nullptr)(std::move(ticket.status));
   if (ticket.keys.size() == 1) return;
-  for (const Progress& at : ticket.keys) parts_.coordinator.store().pins().release(at.key.slot);
+  for (const Progress& at : ticket.keys) parts_.scheduler.store().pins().release(at.key.slot);
 }
 
 bool Admission::check_key(const TicketRef& ticket, Progress& at) {
@@ -296,8 +296,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   ticket->status = refusal(*ticket, key);
   if (!ticket->status) return false;
   if (parts_.replica_reads.grants().fenced()) return await_revocation(ticket, at);
-  if (at.loaded ? parts_.coordinator.lock_table().taken(key)
-                : !parts_.coordinator.ready({&key, 1})) {
+  if (at.loaded ? parts_.scheduler.lock_table().taken(key) : !parts_.scheduler.ready({&key, 1})) {
     return await_load(ticket, at);
   }
   at.loaded = true;
@@ -332,9 +331,9 @@ bool Admission::await_revocation(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_load(const TicketRef& ticket, Progress& at) {
   ++ticket->waits;
-  parts_.coordinator.when_ready(at.key, [this, ticket, &at](runtime::Status loaded) {
+  parts_.scheduler.when_ready(at.key, [this, ticket, &at](runtime::Status loaded) {
     at.loaded = true;
-    if (!loaded && parts_.coordinator.store().damage().is_damaged(at.key.slot) &&
+    if (!loaded && parts_.scheduler.store().damage().is_damaged(at.key.slot) &&
         parts_.sweep.repair_damage()) {
       loaded = try_again("the key is damaged on this node's disk, and is being repaired");
     }
@@ -391,11 +390,11 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   }
   const bool stands_in = has_stand_ins(*ticket, key);
   // A follower does not read ahead, because its copy may be stale again when the command runs.
-  if (ticket->looks_ahead() && !stands_in && !view_->self_coordinates(key.slot)) return false;
-  if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
+  if (ticket->looks_ahead() && !stands_in && !view_->self_leads(key.slot)) return false;
+  if (!view_->self_leads(key.slot) && !stands_in && has_expired(key)) {
     return ticket->refuse("only the key's coordinator can decide whether it has expired");
   }
-  if (!stands_in && belongs_to_coordinator(*ticket, key)) {
+  if (!stands_in && belongs_to_leader(*ticket, key)) {
     return ticket->refuse("only the coordinator can answer for the key now");
   }
   const unsigned read = read_quorum(*ticket, at);
@@ -404,10 +403,10 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
 
 // Whether this follower leaves the read to the leader. A quorum read here could merge changes,
 // which would end its read lease, and may never reach agreement on a changing collection.
-bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const {
+bool Admission::belongs_to_leader(const Ticket& ticket, const object::Key& key) const {
   const ReadLeaseHolder& leases = parts_.replica_reads.leases();
-  return leases.usable() && ticket.own.empty() && !view_->self_coordinates(key.slot) &&
-         (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
+  return leases.usable() && ticket.own.empty() && !view_->self_leads(key.slot) &&
+         (leases.has_lease_from_leader(key.slot) || is_collection(key));
 }
 
 // Makes the read of a collection wait for a lease or a barrier in place of a quorum read, because
@@ -447,7 +446,7 @@ void Admission::confirm_term(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned read) {
   ++ticket->waits;
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   const storage::Entry* const entry = store.find(at.key);
   std::shared_ptr<LargeRead> large;
   if (entry != nullptr && entry->collection() != nullptr &&
@@ -510,7 +509,7 @@ bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) c
 // Whether the slots have an unfinished transaction that the lock table does not protect: an intent
 // (prepare record) whose keys are not locked here, or a large value that may be half applied.
 bool Admission::has_orphan_in(const object::SlotSet& slots) const {
-  const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
+  const uint64_t seed = parts_.scheduler.store().shape().hash_seed;
   return std::ranges::any_of(intents_.all(), [&](const auto& record) {
     const uint16_t slot = record.first.slot;
     const auto intent =
@@ -518,7 +517,7 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
     if (intent && storage::role_of(record.first) == storage::RecordRole::spill_intent) return true;
     if (!intent || intent->keys.empty() || intent->batch.empty()) return false;
     const auto& [db, name] = intent->keys.front();
-    return !parts_.coordinator.lock_table().kept(object::Key::in_slot(slot, name, db, seed));
+    return !parts_.scheduler.lock_table().kept(object::Key::in_slot(slot, name, db, seed));
   });
 }
 
@@ -550,7 +549,7 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
       return try_again("this node is no longer a stand-in for the key");
     }
     if (!ticket.changes()) return {};
-    if (stand_ins.size() >= write) return can_store(parts_.coordinator.store());
+    if (stand_ins.size() >= write) return can_store(parts_.scheduler.store());
     return runtime::fail(ErrorCode::no_quorum, fmt::format("{} nodes can be reached, {} are needed",
                                                            stand_ins.size(), write));
   }
@@ -559,15 +558,15 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
     if (!is_closed() && std::ranges::contains(list, view_->self())) return {};
     return try_again("this node is no longer a replica of the key");
   }
-  if (is_closed() || !view_->self_coordinates(key.slot)) {
+  if (is_closed() || !view_->self_leads(key.slot)) {
     return try_again("this node does not coordinate the slot of the key any more");
   }
   const auto enough = enough_replicas(*view_, key.slot, write, "the key");
-  return enough ? can_store(parts_.coordinator.store()) : enough;
+  return enough ? can_store(parts_.scheduler.store()) : enough;
 }
 
 runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoice own) {
-  if (is_closed() || !view_->self_coordinates(slots)) {
+  if (is_closed() || !view_->self_leads(slots)) {
     return try_again("this node does not coordinate all of the slots");
   }
   if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
@@ -578,7 +577,7 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
   runtime::Status status;
   bool waits = needed > 1 && has_orphan_in(slots);
   unsettled.for_each([&](uint16_t slot) {
-    if (!status || !parts_.coordinator.store().shape().owns(slot)) return;
+    if (!status || !parts_.scheduler.store().shape().owns(slot)) return;
     const unsigned healthy = view_->healthy_replicas(slot);
     if (healthy >= view_->quorum().read) {
       waits = parts_.settles;
@@ -593,7 +592,7 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
 }
 
 bool Admission::leases_all_slots() {
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   if (is_closed() || parts_.catch_up.behind() || view_->conflict_policies().any_sloppy() ||
       !store.damage().all().empty()) {
     return false;
@@ -605,10 +604,10 @@ bool Admission::leases_all_slots() {
 }
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {
-  if (is_closed() || !view_->self_coordinates(slots)) {
+  if (is_closed() || !view_->self_leads(slots)) {
     return try_again("this node does not coordinate all of the slots any more");
   }
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   if (has_orphan_in(slots)) return try_again("a transaction is not complete yet");
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {

@@ -18,7 +18,7 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
       : of_(of), on_elected_(std::move(on_elected)) {}
 
   bool may_hand_over(const object::SlotSet& slots) override {
-    return !of_.before_handover_().overlaps(slots) && of_.has_finished_coordinating();
+    return !of_.before_handover_().overlaps(slots) && of_.has_finished_leading();
   }
   void on_role_changed(const object::SlotSet& slots) override {
     if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();

@@ -56,7 +56,7 @@ bool is_empty(const storage::ShardStore& store) {
 }  // namespace
 
 ShardCluster::ShardCluster(Parts parts, Settings settings)
-    : coordinator_(parts.coordinator),
+    : scheduler_(parts.scheduler),
       shards_(settings.shards),
       on_silent_(std::move(settings.on_silent)),
       on_liveness_(std::move(settings.on_liveness)),
@@ -66,10 +66,10 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       bulk_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, bulk_directory_},
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
       replicator_(
-          Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors, parts.directory},
+          Replicator::Parts{parts.loop, calls_, parts.scheduler, parts.actors, parts.directory},
           settings.replicator),
       copy_waits_(parts.loop, calls_, replicator_),
-      repair_{parts.loop,   parts.random,        calls_, bulk_, parts.coordinator.store(),
+      repair_{parts.loop,   parts.random,        calls_, bulk_, parts.scheduler.store(),
               parts.actors, replicator_.access()},
       range_source_(repair_, settings.ranges),
       range_puller_(repair_, true),
@@ -77,22 +77,21 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       puller_(repair_, range_puller_),
       comparison_(repair_, puller_),
       catch_up_(CatchUp::Parts{parts.loop, calls_, puller_}, settings.shard, settings.shards),
-      reads_(QuorumReads::Parts{calls_, parts.coordinator, replicator_, parts.actors, catch_up_,
+      reads_(QuorumReads::Parts{calls_, parts.scheduler, replicator_, parts.actors, catch_up_,
                                 range_puller_},
              settings.reads),
-      uses_(parts.loop, calls_, parts.coordinator.store()),
-      evictions_(std::make_unique<EvictionRequests>(calls_, parts.coordinator, catch_up_)),
+      uses_(parts.loop, calls_, parts.scheduler.store()),
+      evictions_(std::make_unique<EvictionRequests>(calls_, parts.scheduler, catch_up_)),
       election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
-      elections_(
-          std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
+      elections_(std::make_unique<Elections>(*election_events_, repair_, puller_, parts.scheduler)),
       terms_(*elections_),
       settles_(settings.settles),
       settled_({parts.loop, std::bind_front(&ShardCluster::claim, this),
                 std::bind_front(&ShardCluster::settle, this)},
                settings.shard, settings.shards),
-      replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
+      replica_reads_({parts.loop, parts.random, calls_, parts.scheduler.store(), parts.actors,
                       replicator_, puller_, catch_up_, *elections_, settled_}),
-      admission_({parts.coordinator, replicator_, reads_, settled_, replica_reads_, catch_up_,
+      admission_({parts.scheduler, replicator_, reads_, settled_, replica_reads_, catch_up_,
                   puller_, *elections_, removals_, settles_, settings.heartbeat}),
       transfer_(SlotTransfer::Parts{parts.loop, puller_,
                                     [this] {
@@ -108,9 +107,9 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           [this](uint16_t slot) { renew(slot); }) {
   set_joining(true);
   replicator_.set_elections(*elections_);
-  coordinator_.set_barrier(&replicator_);
-  // No key may expire or be evicted until the first view names the coordinators.
-  coordinator_.store().removals().restrict_to([](uint16_t, Removal) { return false; });
+  scheduler_.set_barrier(&replicator_);
+  // No key may expire or be evicted until the first view names the leaders.
+  scheduler_.store().removals().restrict_to([](uint16_t, Removal) { return false; });
 }
 
 bool ShardCluster::claim(uint16_t slot) {
@@ -119,12 +118,12 @@ bool ShardCluster::claim(uint16_t slot) {
 
 // This node leads no slot until it has applied the committed transactions that recovery found.
 bool ShardCluster::recovers_transactions() {
-  return coordinator_.store().commit_records().recovering();
+  return scheduler_.store().commit_records().recovering();
 }
 
 // Whether this node can hand over its leadership: its changes have reached the other replicas, and
 // it waits for no revoked read lease to expire.
-bool ShardCluster::has_finished_coordinating() {
+bool ShardCluster::has_finished_leading() {
   return !recovers_transactions() && !replica_reads_.grants().fenced() &&
          replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
 }
@@ -151,10 +150,10 @@ void ShardCluster::part() {
 }
 
 ShardCluster::~ShardCluster() {
-  coordinator_.store().unsubscribe(storage::StoreEvent::local_change, replicator_);
-  coordinator_.store().removals().restrict_to(nullptr);
-  coordinator_.store().log().restrict_formats(nullptr);
-  coordinator_.set_barrier(nullptr);
+  scheduler_.store().unsubscribe(storage::StoreEvent::local_change, replicator_);
+  scheduler_.store().removals().restrict_to(nullptr);
+  scheduler_.store().log().restrict_formats(nullptr);
+  scheduler_.set_barrier(nullptr);
 }
 
 void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
@@ -162,7 +161,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   const bool was_alone = std::exchange(alone_, view_->alone());
   const bool joins = before != nullptr && was_alone && !alone_;
   reports_catching_up_ = reports_catching_up_ || joins;
-  if (joins && is_empty(coordinator_.store())) {
+  if (joins && is_empty(scheduler_.store())) {
     caught_up_ = false;
     set_joining(true);
     pages_at_join_ = puller_.pages();
@@ -178,7 +177,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   puller_.set_reachable([this](const NodeId& node) { return seems_reachable(node); });
   catch_up_.set_view(view_);
   comparison_.set_view(view_);
-  storage::ShardStore& store = coordinator_.store();
+  storage::ShardStore& store = scheduler_.store();
   if (alone_) {
     store.unsubscribe(storage::StoreEvent::local_change, replicator_);
   } else {
@@ -192,8 +191,8 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   store.pools().set_returning(view_->self() != ClusterView::kNobody &&
                               view_->member(view_->self()).liveness ==
                                   cluster::Liveness::returning);
-  coordinator_.set_alone(alone_);
-  coordinator_.keys().set_has_elections(view_->may_discard_writes());
+  scheduler_.set_alone(alone_);
+  scheduler_.keys().set_has_elections(view_->may_discard_writes());
   replicator_.set_regions(linked_ ? regions_ : nullptr);
   store.removals().restrict_to(
       alone_ ? std::function<bool(uint16_t, Removal)>()
@@ -219,18 +218,18 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 // Whether this node may expire or evict a key of the slot, which removes it on all replicas. Only
 // the leader may, and for an expiry it must have caught up, or it could miss an extended TTL.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
-  if (!view_->self_coordinates(slot)) return false;
-  if (coordinator_.store().elections().intents().has_intent_in(slot)) return false;
+  if (!view_->self_leads(slot)) return false;
+  if (scheduler_.store().elections().intents().has_intent_in(slot)) return false;
   if (why == Removal::evicted && runtime::mutant(runtime::Mutant::eviction_without_term))
     return true;
   if (elections_->lacks_term(slot)) return false;
   if (why == Removal::evicted) return true;
-  if (!view_->trusts(coordinator_.loop().clock())) return false;
+  if (!view_->trusts(scheduler_.loop().clock())) return false;
   if (why == Removal::expired_unless_prolonged) {
     const auto is_alive = [this](ClusterView::Place place) {
       return view_->member(place).liveness == cluster::Liveness::alive;
     };
-    return coordinator_.loop().clock().monotonic_us() >= reunion_ends_us_ &&
+    return scheduler_.loop().clock().monotonic_us() >= reunion_ends_us_ &&
            std::ranges::all_of(view_->replicas(slot), is_alive);
   }
   admission_.check_for_pause();
@@ -253,11 +252,11 @@ bool ShardCluster::all_can_read(uint64_t format) const {
 }
 
 bool ShardCluster::loses_slots(const ClusterView& before) const {
-  return !view_->self_coordinates(before.self_coordinated());
+  return !view_->self_leads(before.self_led_slots());
 }
 
 void ShardCluster::apply_health_changes(const ClusterView& before) {
-  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
+  const uint64_t now_us = scheduler_.loop().clock().monotonic_us();
   for (const ClusterView::Node& node : before.members()) {
     const ClusterView::Place now = view_->find(node.id);
     const auto is_gone = [](const ClusterView::Node& of) {
@@ -295,7 +294,7 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
 void ShardCluster::note_restore(runtime::Task synced) {
   elections_->note_restore();
   settled_.doubt_all();
-  coordinator_.when_synced(std::move(synced));
+  scheduler_.when_synced(std::move(synced));
 }
 
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
@@ -307,7 +306,7 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
     const auto list = view_->preference_list(slot);
     if (std::ranges::contains(list, view_->self())) return {};
   }
-  const ClusterView::Place place = view_->coordinator(slot);
+  const ClusterView::Place place = view_->leader(slot);
   if (place == view_->self() || place == ClusterView::kNobody) return {};
   return view_->member(place).id;
 }
@@ -330,7 +329,7 @@ void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
                                 std::move_only_function<void(bool)> done) {
   if (runtime::mutant(runtime::Mutant::keyspace_read_unconfirmed)) return done(true);
   if (elections_->promises() != promises) return done(false);
-  const uint64_t now_us = coordinator_.loop().clock().latest_us();
+  const uint64_t now_us = scheduler_.loop().clock().latest_us();
   elections_->confirm_read(slots, admission_.leased_slots(now_us), std::move(done));
 }
 
@@ -339,9 +338,9 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
                                    QuorumChoice own) const {
   const ReadLeaseHolder& leases = replica_reads_.leases();
   if (!leases.usable() || !own.empty()) return reads_string;
-  if (!coordinator_.store().shape().owns(key.slot)) return true;
+  if (!scheduler_.store().shape().owns(key.slot)) return true;
   return admission_.is_current(key, Admission::Certainty::to_read) ||
-         (reads_string && !leases.has_lease_from_coordinator(key.slot));
+         (reads_string && !leases.has_lease_from_leader(key.slot));
 }
 
 // Reports changes of this shard's liveness. A shard is `returning` only until its first catch-up
@@ -358,7 +357,7 @@ void ShardCluster::report_liveness() {
                              view_ != nullptr && std::ranges::any_of(view_->members(), is_alive);
   const bool is_returning = lacks_keys || lacks_indexes || elections_->is_about_to_recover();
   Liveness now = is_returning ? Liveness::returning : Liveness::alive;
-  if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
+  if (!scheduler_.store().write_refusal().empty()) now = Liveness::impaired;
   const bool is_due = caught_up_ && std::exchange(reports_catching_up_, false);
   if ((std::exchange(liveness_, now) != now || is_due) && on_liveness_) on_liveness_(now);
 }
@@ -416,7 +415,7 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
 
 // One source is enough, because SlotSweep has checked that every replica has this node's changes.
 void ShardCluster::renew(uint16_t slot) {
-  storage::ShardStore& store = coordinator_.store();
+  storage::ShardStore& store = scheduler_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));
   if (others.empty() || !renewing_.insert(slot).second) return;
   if (!store.damage().is_lost(slot)) {
@@ -429,7 +428,7 @@ void ShardCluster::renew(uint16_t slot) {
   const NodeId& from = others[renewals_++ % others.size()];
   puller_.pull(slot, from, [this, slot](const runtime::Status& status) {
     renewing_.erase(slot);
-    if (status) coordinator_.store().damage().note_repaired(slot);  // otherwise SlotSweep retries
+    if (status) scheduler_.store().damage().note_repaired(slot);  // otherwise SlotSweep retries
   });
 }
 
@@ -501,7 +500,7 @@ ClusterStats ShardCluster::stats() const {
   stats.slots_to_take = transfer_.progress().slots;
   stats.slots_taken = transfer_.progress().pulled;
   for (const uint16_t slot : object::slots_of_shard(repair_.store.shape().shard, shards_)) {
-    if (view_->self_coordinates(slot)) ++stats.coordinated_slots;
+    if (view_->self_leads(slot)) ++stats.led_slots;
   }
   const std::vector<uint64_t> kept = count_hints(repair_.store, *view_);
   for (size_t place = 0; place < kept.size(); ++place) {

@@ -128,7 +128,7 @@ std::string slots_text(const ClusterView& view, MemberPlace place) {
   const bool cut_off = is_cut_off(view);
   const auto is_first = [&](unsigned number) {
     const auto slot = static_cast<uint16_t>(number);
-    return place == (cut_off ? view.preference_list(slot).front() : view.coordinator(slot));
+    return place == (cut_off ? view.preference_list(slot).front() : view.leader(slot));
   };
   std::string text;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
@@ -148,9 +148,8 @@ std::string_view failure_flag(Liveness liveness, bool cut_off) {
 
 // Returns the member whose replica this one is shown to be, or kNobody if it is shown as a master.
 MemberPlace master_of(const ClusterView& view, MemberPlace place) {
-  if (!view.has_one_coordinator() || !view.holds(0, place)) return ClusterView::kNobody;
-  const MemberPlace master =
-      is_cut_off(view) ? view.preference_list(0).front() : view.coordinator(0);
+  if (!view.has_one_leader() || !view.holds(0, place)) return ClusterView::kNobody;
+  const MemberPlace master = is_cut_off(view) ? view.preference_list(0).front() : view.leader(0);
   return master == place ? ClusterView::kNobody : master;
 }
 
@@ -218,14 +217,14 @@ ClusterReplies::Text ClusterReplies::cached(Kind kind, const Requester& requeste
   if (text) return text;
   OutputBuffer buffer;
   ReplyWriter reply(buffer, requester.resp3 ? 3 : 2);
-  const bool has_replicas = view_->has_one_coordinator() || !requester.redirects;
+  const bool has_replicas = view_->has_one_leader() || !requester.redirects;
   switch (kind) {
     case Kind::slots:
-      write_slots(reply, *view_, has_replicas ? Listed::reachable : Listed::coordinator, ip,
+      write_slots(reply, *view_, has_replicas ? Listed::reachable : Listed::scheduler, ip,
                   requester.tls, requester.endpoint_type);
       break;
     case Kind::shards:
-      write_shards(reply, *view_, has_replicas ? Listed::everyone : Listed::coordinator, ip,
+      write_shards(reply, *view_, has_replicas ? Listed::everyone : Listed::scheduler, ip,
                    requester.endpoint_type);
       break;
     case Kind::nodes:

@@ -14,7 +14,7 @@ size_t fewest_healthy_replicas(const cluster::ClusterView& view) {
   size_t fewest = view.preference_list(0).size();
   if (view.healthy_members() == view.members().size()) return fewest;
   const auto is_healthy = [&view](auto place) { return view.member(place).healthy(); };
-  const unsigned slots = view.has_one_coordinator() ? 1 : object::kSlots;
+  const unsigned slots = view.has_one_leader() ? 1 : object::kSlots;
   for (unsigned slot = 0; slot < slots; ++slot) {
     const auto replicas = view.preference_list(static_cast<uint16_t>(slot));
     fewest = std::min(fewest, static_cast<size_t>(std::ranges::count_if(replicas, is_healthy)));

@@ -15,11 +15,11 @@ constexpr uint64_t kJournalRetryUs = 100'000;
 ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
     : loop_(parts.loop),
       random_(parts.random),
-      coordinator_(parts.coordinator),
+      scheduler_(parts.scheduler),
       commands_(parts.commands),
       control_(parts.control),
       shard_(shard),
-      hash_seed_(parts.coordinator.store().shape().hash_seed),
+      hash_seed_(parts.scheduler.store().shape().hash_seed),
       settings_(std::move(settings)) {
   statistics_.reset(commands_.id_count());
 }
@@ -30,14 +30,14 @@ void ShardEngine::set_settings(const EngineSettings& settings) {
 }
 
 void ShardEngine::commit_turn() {
-  const runtime::Status written = coordinator_.end_turn();
+  const runtime::Status written = scheduler_.end_turn();
   if (shard_cluster_ != nullptr) shard_cluster_->end_turn();
   if (!written && !journal_failing_) {
     spdlog::error("Journal of shard {} cannot be written: {}", shard_, written.error().message);
   }
   if (!written) journal_retry_ = loop_.start_timer(kJournalRetryUs, 0, [] {});
   journal_failing_ = !written.has_value();
-  const bool is_unsyncable = coordinator_.has_unsyncable_changes();
+  const bool is_unsyncable = scheduler_.has_unsyncable_changes();
   if (std::exchange(has_unsyncable_changes_, is_unsyncable) == is_unsyncable) return;
   for (ShardEngine* const engine : engines_) {
     engine->loop_.post([engine, is_unsyncable] {
@@ -49,7 +49,7 @@ void ShardEngine::commit_turn() {
 void ShardEngine::reset_statistics() {
   statistics_.reset(commands_.id_count());
   store().reset_statistics();
-  coordinator_.keys().reset_statistics();
+  scheduler_.keys().reset_statistics();
 }
 
 bool ShardEngine::is_sentinel_for(const ClientState& client) const {
@@ -67,7 +67,7 @@ void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
 
 runtime::Async<void> ShardEngine::await_commit() {
   const runtime::Signal committed;
-  coordinator_.after_turn(loop_, committed.sender());
+  scheduler_.after_turn(loop_, committed.sender());
   co_await committed;
 }
 

@@ -14,8 +14,8 @@ using cluster::Liveness;
 Places members_of(const ClusterView& view, uint16_t slot, Listed listed) {
   const auto list = view.preference_list(slot);
   Places places(list.begin(), list.end());
-  if (listed == Listed::coordinator && !list.empty()) {
-    return {is_cut_off(view) ? list.front() : view.coordinator(slot)};
+  if (listed == Listed::scheduler && !list.empty()) {
+    return {is_cut_off(view) ? list.front() : view.leader(slot)};
   }
   if (is_cut_off(view)) return places;
   const auto liveness = [&](ClusterView::Place place) { return view.member(place).liveness; };

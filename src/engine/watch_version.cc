@@ -14,7 +14,7 @@ namespace {
 // This node remembers no removal from before its start. But a recent one still has its tombstone,
 // which only a cache purges sooner than after 10 s.
 bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
-  constexpr uint64_t kRecentMs = 6000;  // The clocks of two coordinators may differ.
+  constexpr uint64_t kRecentMs = 6000;  // The clocks of two leaders may differ.
   storage::ShardStore& store = engine.store();
   return engine.control().info().started_ms > watched_ms &&
          (storage::any_pool_evicts(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
@@ -24,7 +24,7 @@ bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
 
 // This node may miss a key that comes and goes between two of its terms.
 WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
-  coordinator::KeySpace& space = engine.coordinator().keys();
+  coordinator::KeySpace& space = engine.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   if (ref.exists) return {engine.commands().types().of(ref).watch_version(space, ref)};
   storage::StoreCore& core = engine.store().core();

@@ -1,6 +1,6 @@
 // LinkOutbox sends a shard's own changes and Pub/Sub messages to one other region, once the changes
-// have committed locally. It collects them for up to 2 ms, in one batch for each coordinating shard
-// of that region.
+// have committed locally. It collects them for up to 2 ms, in one batch for each leading shard of
+// that region.
 //
 // It never delays a client, and never sends a batch twice. If a batch fails, or does not fit into
 // the queue, its slots are paused until LinkAudits makes the other region catch up. Thread: the

@@ -6,7 +6,7 @@
 //   auditing            ──> in_sync     the other region covers that clock
 //
 // Invariant: in a slot that is in_sync, each change that this region has made is committed in the
-// other region or is in the LinkOutbox. The other slots of this coordinator are *behind*.
+// other region or is in the LinkOutbox. The other slots of this leader are *behind*.
 // Thread: the shard's.
 #pragma once
 
@@ -22,7 +22,7 @@ namespace quorate::redis {
 class LinkSlots {
  public:
   enum class State : uint8_t {
-    elsewhere,  // Another shard or node coordinates the slot.
+    elsewhere,  // Another shard or node leads the slot.
     paused,     // New changes are not sent, because they would overtake lost ones.
     unverified,
     auditing,

@@ -18,7 +18,7 @@ coordinator::KeyRef MergeNotifier::find(const object::Key& key) const {
 MergeNotifier::KeyState MergeNotifier::state_of(const coordinator::KeyRef& ref) const {
   if (!ref.exists) return {.is_stored = storage::is_visible(ref.entry)};
   const bool has_elements = ref.entry->form() == storage::Form::collection;
-  return {true, true, ref.expiry_ms(), has_elements ? engine_.coordinator().keys().size(ref) : 0};
+  return {true, true, ref.expiry_ms(), has_elements ? engine_.scheduler().keys().size(ref) : 0};
 }
 
 void MergeNotifier::before(const object::Change& change, const object::Key& key) {
@@ -69,7 +69,7 @@ void MergeNotifier::publish_events(const object::Change& change, const object::K
         change.kind == object::ChangeKind::remove || now.elements < before_.elements;
     std::string_view event;
     try {
-      event = type.merge_event(engine_.coordinator().keys(), ref, change.element, removed);
+      event = type.merge_event(engine_.scheduler().keys(), ref, change.element, removed);
     } catch (const storage::UnreadableSegment&) {
       return;
     }

@@ -91,7 +91,7 @@ void RegionContext::end_turn() {
         }
       }
     }
-    if (first.position > engine_.coordinator().releasable_position()) return;
+    if (first.position > engine_.scheduler().releasable_position()) return;
     runtime::Task task = std::move(first.task);
     delayed_.pop_front();
     task();

@@ -33,15 +33,13 @@ class RegionContext {
   bool has_view() const { return cluster_.view() != nullptr; }
   const cluster::ClusterView& view() const { return *cluster_.view(); }
   const cluster::RegionIdentity& identity() const { return view().regions().identity; }
-  bool coordinates(uint16_t slot) const {
-    return store().shape().owns(slot) && view().self_coordinates(slot);
-  }
+  bool leads(uint16_t slot) const { return store().shape().owns(slot) && view().self_leads(slot); }
   // Whether this shard also has every change of the slot that its region has acknowledged.
   bool is_settled(uint16_t slot) const {
-    return coordinates(slot) && (cluster_.alone() || cluster_.settled().settled(slot));
+    return leads(slot) && (cluster_.alone() || cluster_.settled().settled(slot));
   }
 
-  // The routes of the own region; null if some slot has no coordinator.
+  // The routes of the own region; null if some slot has no leader.
   const std::shared_ptr<const RegionRoutes>& routes();
   // Fails with the reason if this node cannot speak for a region now.
   runtime::Result<RegionDescription> describe();

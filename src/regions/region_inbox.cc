@@ -18,7 +18,7 @@ RegionInbox::RegionInbox(RegionContext& context)
     : context_(context),
       replicator_(context.shard_cluster().replicator()),
       notifier_(context.engine()),
-      intake_(context.engine().coordinator(), replicator_.directory(),
+      intake_(context.engine().scheduler(), replicator_.directory(),
               [this](const object::Change& change, uint64_t hash, const auto&, bool is_new) {
                 if (is_new) applied(change, hash);
               }) {
@@ -149,7 +149,7 @@ void RegionInbox::end_item(Item& item, Applied result) {
 
 bool RegionInbox::admit(const object::Change& change, uint64_t hash) {
   if (closed_ || !context_.store().write_refusal().empty() || !context_.store().replicated() ||
-      !context_.coordinates(change.slot) ||
+      !context_.leads(change.slot) ||
       !context_.shard_cluster().admission().rely_on({&change.slot, 1})) {
     return false;
   }

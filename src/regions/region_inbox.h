@@ -1,4 +1,4 @@
-// RegionInbox applies the changes of other regions on the coordinator of their slots, both those
+// RegionInbox applies the changes of other regions on the leader of their slots, both those
 // that they send and those that this shard pulls. The changes then commit like the shard's own:
 // they go to the other replicas, in turns of the slot's term. Leases therefore stay valid. They
 // are not sent on to any region.

@@ -54,7 +54,7 @@ void RegionLink::follow_own_routes() {
   if (std::exchange(own_routes_, digest) == digest) return;
   heartbeats_.clear();
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-    if (!context_.coordinates(slot)) {
+    if (!context_.leads(slot)) {
       slots_.set(slot, State::elsewhere);
     } else if (slots_.state(slot) == State::elsewhere) {
       slots_.set(slot, is_up() ? State::unverified : State::paused);

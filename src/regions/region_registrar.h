@@ -1,5 +1,5 @@
 // RegionRegistrar advances a region's identity, and records the other regions
-// (cluster/region_state.h). It acts only on the shard that coordinates slot 0.
+// (cluster/region_state.h). It acts only on the shard that leads slot 0.
 //
 //   none ──> complete              the store has been written: it founds a data set
 //   none ──> empty ──> complete    all other regions are empty too, and its name is the lowest

@@ -13,9 +13,9 @@ std::shared_ptr<const RegionRoutes> RegionRoutes::of(const cluster::ClusterView&
   out.varint(view.members().size());
   for (const auto& member : view.members()) object::write_actor(out, {member.id, member.epoch});
   for (uint16_t first = 0, end = 0; first < object::kSlots; first = end) {
-    while (end < object::kSlots && view.coordinator(end) == view.coordinator(first)) ++end;
+    while (end < object::kSlots && view.leader(end) == view.leader(first)) ++end;
     out.varint(end - first);
-    out.varint(view.coordinator(first));
+    out.varint(view.leader(first));
   }
   return decode(bytes);
 }

@@ -9,7 +9,7 @@
 namespace quorate::redis {
 namespace {
 
-// A request stays at its coordinator even if the wait ends first, so the timeout starts short.
+// A request stays at its leader even if the wait ends first, so the timeout starts short.
 constexpr uint64_t kRegionWaitUsMin = 1'000'000, kRegionWaitUsMax = 120'000'000;
 constexpr uint64_t kRegionWaitRetryUs = 100'000;
 
@@ -52,7 +52,7 @@ void RegionWait::start(ClientState& client, uint64_t timeout_ms) {
   if (std::cmp_greater(wanted_, missing_.size())) watch_client();
 }
 
-// Only coordinators send changes to other regions, so stand-ins must hand theirs over first.
+// Only leaders send changes to other regions, so stand-ins must hand theirs over first.
 void RegionWait::await_handoff(const object::SlotSet& slots) {
   if (done_ == nullptr) return;
   router_.gather_stats([self = shared_from_this(), slots](const RegionStats& stats, bool complete) {

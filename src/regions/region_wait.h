@@ -1,7 +1,7 @@
-// RegionWait runs one DYN.WAIT. For each other region, it sends a request to the coordinators of
-// the slots that the connection has written. Each responds when that region has committed all
-// changes of these slots so far (LinkOutbox::wait). A request that fails or times out is repeated
-// at the current coordinators. Thread: the connection's shard.
+// RegionWait runs one DYN.WAIT. For each other region, it sends a request to the leaders of the
+// slots that the connection has written. Each responds when that region has committed all changes
+// of these slots so far (LinkOutbox::wait). A request that fails or times out is repeated at the
+// current leaders. Thread: the connection's shard.
 #pragma once
 
 #include <map>
@@ -23,7 +23,7 @@ class RegionWait : public std::enable_shared_from_this<RegionWait> {
 
   // A `timeout_ms` of 0 means none. REQUIRES: a shared_ptr owns this object.
   void start(ClientState& client, uint64_t timeout_ms);
-  // Serves LinkService::wait on a coordinator.
+  // Serves LinkService::wait on a leader.
   static void serve(RegionContext& context, std::span<RegionLink* const> links,
                     std::string_view body, LinkDone done);
 

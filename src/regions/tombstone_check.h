@@ -1,6 +1,6 @@
 // check_tombstones() implements coordinator::LinkedRegions::confirm(). It sends the request that a
-// sweep sends to the local members to the slots' coordinators in each other region. Their own
-// sweeps protect their other replicas. Thread: the shard's.
+// sweep sends to the local members to the slots' leaders in each other region. Their own sweeps
+// protect their other replicas. Thread: the shard's.
 #pragma once
 
 #include <span>

@@ -128,7 +128,7 @@ void SlotComparison::proceed(const std::shared_ptr<Run>& run) {
     const uint16_t number = run->left.front();
     run->left.pop_front();
     if (run->is_long) progress_.advance(1);
-    const bool here = view_ != nullptr && view_->self_coordinates(number);
+    const bool here = view_ != nullptr && view_->self_leads(number);
     if (!here || view_->preference_list(number).size() < 2) continue;
     ++run->in_flight;
     const auto slot = std::make_shared<Slot>();

@@ -34,7 +34,7 @@ std::unexpected<runtime::Error> fail_no_index() {
   return runtime::fail(ErrorCode::no_index, "the definition of the index differs here");
 }
 
-// A shard cannot compute its part from its own replicas, so the coordinators have to.
+// A shard cannot compute its part from its own replicas, so the leaders have to.
 std::unexpected<runtime::Error> fail_not_leased() {
   return runtime::fail(ErrorCode::not_leased, "this node has no lease on some slots");
 }
@@ -243,13 +243,13 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
 
   void scatter() {
     check_.begin_attempt();
-    if (engine_.clustered() && !share_->needs_leases) return scatter_to_coordinators();
+    if (engine_.clustered() && !share_->needs_leases) return scatter_to_leaders();
     compute_on_shards(engine_, share_, [self = shared_from_this()](Parts parts) {
       self->gathered(std::move(parts));
     });
   }
 
-  void scatter_to_coordinators() {
+  void scatter_to_leaders() {
     const auto self = shared_from_this();
     Request request = copies_.request(0);
     std::vector<std::string_view> args(request.args.begin(), request.args.end());
@@ -271,7 +271,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     const auto self = shared_from_this();
     if (parts) return check_isolation(*std::move(parts));
     const ErrorCode code = parts.error().code;
-    if (code == ErrorCode::not_leased && engine_.clustered()) return scatter_to_coordinators();
+    if (code == ErrorCode::not_leased && engine_.clustered()) return scatter_to_leaders();
     if (code != ErrorCode::no_index) return fail(error_text(parts.error()));
     if (worker.now_us() > retry_until_us_)
       return fail("TRYAGAIN the index has not reached all nodes");

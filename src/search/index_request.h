@@ -1,6 +1,6 @@
-// run_on_index() runs a command that reads an index, by scatter-gather: every shard of every
-// coordinator computes a part for its slots, and the shard that was asked combines the parts. A
-// node that has leases on all slots computes all parts itself.
+// run_on_index() runs a command that reads an index, by scatter-gather: every shard of every leader
+// computes a part for its slots, and the shard that was asked combines the parts. A node that has
+// leases on all slots computes all parts itself.
 //
 // Other nodes get the same command with Definition::id in the place of the index's name. So all
 // parts come from the same definition, even while FT.ALTER or an alias spreads. A request fails

@@ -69,7 +69,7 @@ Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
   if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
     return parts.router.run_in_cluster(request);
   }
-  const bool here = !engine.clustered() && engine.coordinator().ready(request.keys);
+  const bool here = !engine.clustered() && engine.scheduler().ready(request.keys);
   if (connection.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
   if (here) {
     OutputBuffer& out = connection.replies().tail();
@@ -233,13 +233,13 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   co_return found;
 }
 
-// ---- waiting at the coordinator
+// ---- waiting at the leader
 
 // Without a majority quorum a retried pop cannot be deduplicated, so it may not wait at the leader.
 bool BlockingPop::can_park() const {
   const Destination at = owner_of(0);
   const auto is_there = [&](const object::Key& key) {
-    return engine_.coordinator().shard_of(key.slot) == at.shard &&
+    return engine_.scheduler().shard_of(key.slot) == at.shard &&
            !engine_.cluster().view().conflict_policies().sloppy(key.name);
   };
   if (!std::ranges::all_of(request().keys, is_there)) return false;
@@ -417,7 +417,7 @@ KeyWaits::WakeResult BlockingPop::deferred_result() const {
 KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   const SingleKeyPop part(request(), i, keys_[i].from);
   const bool now = state_ == State::waiting && !is_paused() && !engine_.clustered() &&
-                   engine_.coordinator().ready(part.request().keys);
+                   engine_.scheduler().ready(part.request().keys);
   if (!now) {
     const KeyWaits::WakeResult result = deferred_result();
     on_filled(i);
@@ -440,8 +440,8 @@ void BlockingPop::unblock(bool as_error) {
 }
 
 Destination BlockingPop::owner_of(size_t i) const {
-  if (!engine_.clustered()) return {{}, engine_.coordinator().shard_of(key(i).slot)};
-  return coordinator_of(engine_, SingleKeyPop(request(), i).request());
+  if (!engine_.clustered()) return {{}, engine_.scheduler().shard_of(key(i).slot)};
+  return leader_of(engine_, SingleKeyPop(request(), i).request());
 }
 
 void BlockingPop::wait_for(size_t i) {

@@ -5,7 +5,7 @@
 // have been tried, a blocking command is parked at the owner of its keys (pop_parking.h). If they
 // have several owners, or are on this shard of a lone node, it registers a wait for each key, and
 // tries a key again when it is filled. Only one key is tried at a time, so that two never both give
-// an element. In a cluster the first attempt covers all keys if they have the same coordinator.
+// an element. In a cluster the first attempt covers all keys if they have the same leader.
 //
 // Reading does not empty a stream, so all streams are tried together, or one after the other if
 // they share MAXCOUNT or MAXSIZE. The wait for a stream is registered before the stream is read.

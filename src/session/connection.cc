@@ -51,7 +51,7 @@ void Connection::run_here(const Request& request, OutputBuffer& out) {
     runner_.run(request, out, &client_, std::move(deferred));
   }
   if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
-  if (writes || (engine_.coordinator().syncs_always() && request.spec->uses_data())) {
+  if (writes || (engine_.scheduler().syncs_always() && request.spec->uses_data())) {
     reply_position_ = engine_.store().journal().end_position();
   }
 }
@@ -198,7 +198,7 @@ void Connection::end_turn() {
 void Connection::flush() {
   if (is_closed() || limits_.exceeded()) return;
   if (!sending_.empty()) return enforce_output_limit();
-  if (reply_position_ > engine_.coordinator().releasable_position()) return mark_for_flush();
+  if (reply_position_ > engine_.scheduler().releasable_position()) return mark_for_flush();
   if (replies_.ready().empty() && more_ && !more_(replies_.ready())) more_ = nullptr;
   if (!replies_.ready().empty()) {
     const size_t written = stream_->try_write(replies_.ready().view());

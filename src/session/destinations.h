@@ -11,22 +11,21 @@
 namespace quorate::redis {
 
 // Returns where a write of the request's first key runs now.
-Destination coordinator_of(ShardEngine& engine, const Request& request);
+Destination leader_of(ShardEngine& engine, const Request& request);
 // Returns where the request should run: at its `coordinator`, or as a read at this node's replica.
-Destination destination_of(ShardEngine& engine, const Request& request,
-                           const Destination& coordinator);
+Destination destination_of(ShardEngine& engine, const Request& request, const Destination& leader);
 // Whether the request can be part of a batch, because its keys are in one shard and group, and have
-// one coordinator. Otherwise it must run alone, as a distributed transaction or key by key.
+// one leader. Otherwise it must run alone, as a distributed transaction or key by key.
 bool fits_into_batch(ShardEngine& engine, const Request& request);
 // Whether the request has a script that may use the keys of any group.
 bool leaves_its_group(const ShardEngine& engine, const Request& request);
-// Returns the node that WAIT must ask about a write that `coordinator` has made.
+// Returns the node that WAIT must ask about a write that `leader` has made.
 std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
-                                              const std::optional<object::NodeId>& coordinator,
+                                              const std::optional<object::NodeId>& leader,
                                               coordinator::QuorumChoice quorums);
 
-inline bool is_coordinated_here(ShardEngine& engine, const object::Key& key) {
-  return engine.shard_cluster()->view()->self_coordinates(key.slot) &&
+inline bool is_led_here(ShardEngine& engine, const object::Key& key) {
+  return engine.shard_cluster()->view()->self_leads(key.slot) &&
          (engine.shards() == 1 || engine.store().shape().owns(key.slot));
 }
 

@@ -91,8 +91,7 @@ void DirectRequests::end_turn() {
     commit->end = engine_.store().journal().end_position();
     const coordinator::ReplicaSets sets =
         engine_.effects().has_unopened() ? coordinator::kAllReplicaSets : commit->sets;
-    engine_.coordinator().after_turn_in(sets,
-                                        [this, ended = std::move(commit)] { release(*ended); });
+    engine_.scheduler().after_turn_in(sets, [this, ended = std::move(commit)] { release(*ended); });
   }
   open_.clear();
 }

@@ -1,5 +1,5 @@
-// DirectRequests runs a request where it arrives, if this shard coordinates its keys and admits it
-// at once (docs/internals/cluster.md, "A request"). The request is not copied. Only its reply waits
+// DirectRequests runs a request where it arrives, if this shard leads its keys and admits it at
+// once (docs/internals/cluster.md, "A request"). The request is not copied. Only its reply waits
 // for the commit, together with the others of its turn and replica set.
 //
 // Thread: the shard's.

@@ -109,7 +109,7 @@ bool FileCommands::master_has_changed() const {
   const cluster::ClusterView& view = engine_.cluster().view();
   const object::Key own = object::Key::of(kReplicaOffsetKey, 0, engine_.hash_seed());
   return !view.followed() || view.followed()->order != followed_->order ||
-         !view.self_coordinates(own.slot);
+         !view.self_leads(own.slot);
 }
 
 runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {

@@ -3,8 +3,8 @@
 // has its own link to the same shard of another node.
 //
 // The batches for another node travel in one call for each turn (peer_requests.h), and those of one
-// group share a claim on receipts. Each batch gets its response as soon as the coordinator has it,
-// so none waits for another. If it gets none, the Forwarder asks for its receipt.
+// group share a claim on receipts. Each batch gets its response as soon as the leader has it, so
+// none waits for another. If it gets none, the Forwarder asks for its receipt.
 //
 // Thread: the shard's.
 #pragma once

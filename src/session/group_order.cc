@@ -7,9 +7,9 @@
 namespace quorate::redis {
 namespace {
 
-// A client that has sent keys of so many slots, all to their coordinator, routes by slot. It splits
-// its pipelines among the nodes, so its application cannot rely on their order. If a node
-// coordinates half of the slots, another client gets this far with a probability below 2^-48.
+// A client that has sent keys of so many slots, all to their leader, routes by slot. It splits its
+// pipelines among the nodes, so its application cannot rely on their order. If a node leads half of
+// the slots, another client gets this far with a probability below 2^-48.
 constexpr int kSlotsOfClusterClient = 48;
 
 bool has_weaker_quorums(const cluster::ClusterView& view, const Request& request) {
@@ -26,7 +26,7 @@ void GroupOrder::update(ShardEngine& engine, const ClientState& client, const Re
   if (!view.may_discard_writes() || view.groups().all().size() == 1) [[likely]]
     return;
   const uint16_t slot = request.keys[0].slot;
-  own_slots_ = view.self_coordinates(slot) ? own_slots_ | uint64_t{1} << slot % 64 : 0;
+  own_slots_ = view.self_leads(slot) ? own_slots_ | uint64_t{1} << slot % 64 : 0;
   const bool routes_by_slot =
       engine.settings().redirects || std::popcount(own_slots_) >= kSlotsOfClusterClient;
   is_kept_ = engine.shards() == 1 && !routes_by_slot && !client.is_internal &&

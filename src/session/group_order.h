@@ -24,7 +24,7 @@ class GroupOrder {
 
  private:
   // One bit for each remainder of the slots that the client has sent here, since it last sent a key
-  // that another node coordinates.
+  // that another node leads.
   uint64_t own_slots_ = 0;
   bool is_kept_ = false, had_several_groups_ = false;
 };

@@ -49,7 +49,7 @@ Dispatch run_keyless(Connection& connection, RequestRouter& router, const Reques
   ClientState& client = connection.client();
   if (router.counts_receivers(spec)) return router.publish(request);
   if (runs_script(spec) && engine.clustered() && !client.is_internal &&
-      engine.shard_cluster()->view()->has_one_coordinator()) {
+      engine.shard_cluster()->view()->has_one_leader()) {
     return router.send_keyless_script(request);
   }
   if (connection.replies().has_pending() && !may_overtake(spec, engine.clustered())) {

@@ -1,5 +1,5 @@
 // run_keyless() runs a client's request that names no key: on the connection's shard, on all shards
-// or nodes, or at the single coordinator if it is a script.
+// or nodes, or at the single leader if it is a script.
 //
 // Thread: the connection's shard.
 #pragma once

@@ -88,7 +88,7 @@ MultiExec::Locks MultiExec::locks_for(const ExecRequest& whole) const {
   const bool colocated = engine_.clustered() && !client_.is_internal &&
                          (client_.db != 0 || engine_.settings().redirects);
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
-  // The coordinator of the named keys runs the scripts as a Speculation.
+  // The leader of the named keys runs the scripts as a Speculation.
   const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
   // A WATCH of a missing key would notice the key that an undone speculation has created. And a
   // routed script has no client, so a replica would refuse the writes of its master's script.

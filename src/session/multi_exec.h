@@ -26,8 +26,8 @@ class MultiExec {
   void queue(const Request& request);
   // Closes the queue for EXEC. Returns false if that has ended the transaction with an error.
   bool seal();
-  // If the transaction must take locks and cannot go to the coordinator of its keys, this says
-  // which keys it may use.
+  // If the transaction must take locks and cannot go to the leader of its keys, this says which
+  // keys it may use.
   enum class Locks : uint8_t { none, named_keys, any_keys };
   Locks locks_for(const ExecRequest& whole) const;
   // Ends the transaction, which has started as `whole` for the request `exec`.

@@ -109,7 +109,7 @@ bool ParkedPops::may_wait(const Pop& pop) const {
   if (is_closed_ || pop.collector || has_lost_sender(pop)) return false;
   if (!engine_.clustered()) return true;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  return cluster.view()->self_coordinates(pop.parts.request(0).keys[0].slot) &&
+  return cluster.view()->self_leads(pop.parts.request(0).keys[0].slot) &&
          (pop.receipt.sender == 0 ||
           cluster.terms().serves({pop.receipt.group, pop.receipt.round}));
 }
@@ -169,7 +169,7 @@ bool ParkedPops::may_run_now(const Request& request) const {
   const bool writes = request.spec->may_write();
   return !pause_.applies_to(writes) && !(writes && engine_.role().is_read_only()) &&
          (engine_.clustered() || request.keys.size() == 1 ||
-          engine_.coordinator().ready(request.keys));
+          engine_.scheduler().ready(request.keys));
 }
 
 // The receipt has the reply of the pop, and then that of its put-back.

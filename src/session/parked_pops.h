@@ -1,5 +1,5 @@
-// ParkedPops keeps the blocking commands of other shards and nodes at the shard that coordinates
-// their keys (docs/internals/connections.md, "Blocked clients"). PopParking is the other side.
+// ParkedPops keeps the blocking commands of other shards and nodes at the shard that leads their
+// keys (docs/internals/connections.md, "Blocked clients"). PopParking is the other side.
 //
 // A parked command runs right after the command that fills its key, in the same turn. Its sender
 // gets a notice, and collects the reply. Elements that are not collected are put back.
@@ -30,7 +30,7 @@ enum class PopRequest : uint8_t {
   renew,
   collect,  // Ends the wait, and asks for its result.
   abandon,  // Ends the wait of a client that has disconnected.
-  // These two are notices of the coordinator.
+  // These two are notices of the leader.
   ran,
   released,  // The command has had no effect, and no longer waits.
 };
@@ -60,7 +60,7 @@ class ParkedPops {
   // Puts back what the command has popped, unless its sender is collecting it. It is called if the
   // sender does not confirm a notice, as after a restart that was too quick to be suspected.
   void abandon_reply(uint64_t id);
-  // Ends the waits that have lost their coordinator, their term or their sender.
+  // Ends the waits that have lost their leader, their term or their sender.
   void review();
   // Releases all commands, because the node shuts down.
   void close();

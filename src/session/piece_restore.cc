@@ -44,7 +44,7 @@ KeyLock::Reply PieceRestore::release(std::string reply) {
   co_return error.empty() ? reply : error;
 }
 
-// If the lock was lost, the key is removed by whichever node coordinates it now.
+// If the lock was lost, the key is removed by whichever node leads it now.
 KeyLock::Reply PieceRestore::abort(std::string reply) {
   QUORATE_ASSERT(!has_ended());
   if (lock_.is_prepared()) {

@@ -33,11 +33,10 @@ Pipeline::Pipeline(Pipeline& root, Receipts receipts)
 bool Pipeline::start(const Request& request) {
   if (run_directly(request)) return true;
   if (order_.follows_direct_requests(request)) return false;
-  const Destination coordinator = coordinator_of(engine_, request);
-  const Destination to = destination_of(engine_, request, coordinator);
-  RoutedBatch* batch = ordered_batch(request, coordinator, to);
-  if (batch == nullptr && to != coordinator)
-    batch = ordered_batch(request, coordinator, coordinator);
+  const Destination leader = leader_of(engine_, request);
+  const Destination to = destination_of(engine_, request, leader);
+  RoutedBatch* batch = ordered_batch(request, leader, to);
+  if (batch == nullptr && to != leader) batch = ordered_batch(request, leader, leader);
   if (batch == nullptr) return false;
   if (batch->destination().node) ++engine_.statistics().forwarded_commands;
   batch->add(request, reserve_reply(request));
@@ -47,7 +46,7 @@ bool Pipeline::start(const Request& request) {
 // The receiving shard keeps the order of requests. A request that waits for this shard's own disk
 // is sent at once, so that no later one can overtake it.
 void Pipeline::start_on_shard(const Request& request) {
-  const Destination to{{}, engine_.coordinator().shard_of(request.keys[0].slot)};
+  const Destination to{{}, engine_.scheduler().shard_of(request.keys[0].slot)};
   if (request.spec->may_write()) connection_.client().written.note_everywhere();
   if (to.shard == engine_.shard()) {
     auto batch = make_batch(to);
@@ -71,7 +70,7 @@ Recipient Pipeline::reserve_reply(const Request& request) {
 
 bool Pipeline::run_directly(const Request& request) {
   DirectRequests& direct = services_.direct_requests;
-  if (!is_coordinated_here(engine_, request.keys[0]) || connection_.limits().enabled() ||
+  if (!is_led_here(engine_, request.keys[0]) || connection_.limits().enabled() ||
       !order_.may_run_directly(request) || !direct.admits(request)) {
     return false;
   }
@@ -121,12 +120,12 @@ Finish Pipeline::defer_script(const Request& request) {
 // ---- batches
 
 // Returns null if the request must wait for a batch with another destination than `to`.
-RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& coordinator,
+RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& leader,
                                      const Destination& to) {
-  if (order_.follows_other_batch(request, coordinator, &to)) return nullptr;
+  if (order_.follows_other_batch(request, leader, &to)) return nullptr;
   RoutedBatch& batch = batch_to(to);
   if (leaves_its_group(engine_, request)) batch.summary.add_script();
-  if (to != coordinator) batch.has_replica_reads = true;
+  if (to != leader) batch.has_replica_reads = true;
   return &batch;
 }
 
@@ -222,7 +221,7 @@ void Pipeline::send_retries() {
   for (size_t sent = 0; retries_.has_next(sent);) {
     const RetryQueue::Retry retry = retries_.next();
     const Request& request = retry.copies->request(retry.index);
-    const Destination to = coordinator_of(engine_, request);
+    const Destination to = leader_of(engine_, request);
     if (is_hopeless(retry.recipient, to)) {
       retries_.pop();
       retry.recipient.deliver(connection_, RetryQueue::kUnreachable);
@@ -242,7 +241,7 @@ void Pipeline::send_retries() {
       retries_.pop();
       return root_.run_alone_(request, std::make_shared<TransactionSink>(*this, retry.recipient));
     }
-    // Reads are retried at the coordinator, which can always order them.
+    // Reads are retried at the leader, which can always order them.
     RoutedBatch* const batch = ordered_batch(request, to, to);
     if (batch == nullptr) break;
     batch->add(request, retry.recipient);

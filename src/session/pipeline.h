@@ -1,10 +1,10 @@
 // Pipeline takes the requests of one connection to where their keys are, and their replies back.
 //
-// A request starts if the RequestOrder allows it. It runs directly if this shard coordinates its
-// keys and admits it at once. Otherwise it joins the RoutedBatch for its destination, and flush()
-// passes the batches to the Forwarder. Requests that come back without having run go into the
-// RetryQueue. The pipeline is then stalled, as it is after a change of the view: it accepts no
-// request until all earlier ones have their replies.
+// A request starts if the RequestOrder allows it. It runs directly if this shard leads its keys and
+// admits it at once. Otherwise it joins the RoutedBatch for its destination, and flush() passes the
+// batches to the Forwarder. Requests that come back without having run go into the RetryQueue. The
+// pipeline is then stalled, as it is after a change of the view: it accepts no request until all
+// earlier ones have their replies.
 //
 // Ownership: shared. Its batches keep it and the connection alive. Thread: the connection's shard.
 #pragma once
@@ -62,7 +62,7 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
 
   bool run_directly(const Request& request);
   Finish defer_script(const Request& request);
-  RoutedBatch* ordered_batch(const Request& request, const Destination& coordinator,
+  RoutedBatch* ordered_batch(const Request& request, const Destination& leader,
                              const Destination& to);
   RoutedBatch& batch_to(const Destination& to);
   std::shared_ptr<RoutedBatch> make_batch(const Destination& to);

@@ -56,8 +56,8 @@ runtime::Async<bool> PipelineSegment::run() {
 }
 
 PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) const {
-  const Destination first = coordinator_of(engine_, requests.front());
-  const auto goes_there = [&](const Request& one) { return coordinator_of(engine_, one) == first; };
+  const Destination first = leader_of(engine_, requests.front());
+  const auto goes_there = [&](const Request& one) { return leader_of(engine_, one) == first; };
   return {requests.begin(), std::ranges::find_if_not(requests, goes_there)};
 }
 
@@ -78,7 +78,7 @@ PrefixReplies PipelineSegment::run_prefix(Requests requests) {
         co_await commit_prefix(engine_, requests, connection_->limits().reply_budget());
     for (const Request& request : requests.first(replies.size())) {
       if (request.spec->may_write())
-        connection_->client().written.note(WrittenSlots::kCoordinator, request.keys[0].slot);
+        connection_->client().written.note(WrittenSlots::kLeader, request.keys[0].slot);
     }
     co_return replies;
   }
@@ -90,7 +90,7 @@ PrefixReplies PipelineSegment::run_prefix(Requests requests) {
 PrefixReplies PipelineSegment::send_batch(Requests requests, size_t first) {
   PendingReplies replies(requests.size());
   const auto pipeline = std::make_shared<Pipeline>(pipeline_, Pipeline::Receipts::wanted);
-  const Destination to = coordinator_of(engine_, requests.front());
+  const Destination to = leader_of(engine_, requests.front());
   if (to.node) engine_.statistics().forwarded_commands += requests.size();
   for (size_t i = 0; i < requests.size(); ++i) {
     pipeline->add(requests[i], to, {places_[first + i], replies.sink(i)});

@@ -3,7 +3,7 @@
 //
 // Waiting for each request would cost a round trip for each. So reads run at the same time and are
 // validated, and several writes run as one transaction (ordered_prefix.h). A request that these
-// leave out is sent to its coordinator like a single one, which can wait for its key and retry.
+// leave out is sent to its leader like a single one, which can wait for its key and retry.
 //
 // Ownership: the RequestRouter owns it while it is filled, and then the shard's coroutines do.
 // Thread: the connection's shard.

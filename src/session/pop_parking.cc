@@ -165,7 +165,7 @@ void PopParking::renew(uint64_t id, Wait& wait, PopRequest kind, std::string_vie
   });
 }
 
-// The coordinator may have released a command while no notice could reach this node.
+// The leader may have released a command while no notice could reach this node.
 void PopParking::follow_view() {
   parked_.review();
   for (auto& [id, wait] : waits_) {

@@ -1,6 +1,6 @@
-// PopParking parks the blocking commands of this node's clients at the coordinator of their keys,
-// which may be this node (parked_pops.h). It renews them, collects their replies, and asks for
-// their receipts if the coordinator fails.
+// PopParking parks the blocking commands of this node's clients at the leader of their keys, which
+// may be this node (parked_pops.h). It renews them, collects their replies, and asks for their
+// receipts if the leader fails.
 //
 // Thread: the shard of the keys.
 #pragma once
@@ -43,7 +43,7 @@ class PopParking {
   void serve(cluster::PeerCalls& calls);
   void start(Command command, Done done);
   // Ends the wait, if there still is one. `how` is PopRequest::collect or PopRequest::abandon, or a
-  // notice of the coordinator.
+  // notice of the leader.
   void stop(uint64_t id, PopRequest how);
   void follow_view();
   void tick();

@@ -23,13 +23,13 @@ bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
 bool RequestOrder::may_read_here(const Request& read) const {
   if (follows_direct_requests(read)) return false;
   if (!has_batches()) return true;
-  const Destination at = client_.reads_replicas ? Destination() : coordinator_of(engine_, read);
+  const Destination at = client_.reads_replicas ? Destination() : leader_of(engine_, read);
   return !follows_other_batch(read, at, nullptr);
 }
 
 bool RequestOrder::may_run_directly(const Request& request) const {
   if (has_batches()) {
-    const Destination to = coordinator_of(engine_, request);
+    const Destination to = leader_of(engine_, request);
     if (std::ranges::contains(batches_, to, &RoutedBatch::destination)) return false;
     if (follows_other_batch(request, to, &to)) return false;
   }
@@ -39,11 +39,11 @@ bool RequestOrder::may_run_directly(const Request& request) const {
 
 bool RequestOrder::follows_direct_requests(const Request& request) const {
   return has_direct_requests() &&
-         (request.keys.size() > 1 || is_coordinated_here(engine_, request.keys[0]) ||
+         (request.keys.size() > 1 || is_led_here(engine_, request.keys[0]) ||
           follows_direct_requests_of_other_groups(request));
 }
 
-bool RequestOrder::follows_other_batch(const Request& request, const Destination& coordinator,
+bool RequestOrder::follows_other_batch(const Request& request, const Destination& leader,
                                        const Destination* to) const {
   if (batches_.empty()) return false;
   const RoutedBatch& first = batches_.front();
@@ -58,7 +58,7 @@ bool RequestOrder::follows_other_batch(const Request& request, const Destination
                                  [&](const auto& key) { return batch.may_name(key); });
     }
     const bool may_span_groups = to == nullptr && request.keys.size() > 1;
-    return batch.destination() == coordinator || batch.has_replica_reads || may_span_groups;
+    return batch.destination() == leader || batch.has_replica_reads || may_span_groups;
   });
 }
 

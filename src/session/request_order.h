@@ -39,7 +39,7 @@ class RequestOrder {
   // A new request may join a batch for `to` if neither of these two is true. One that is sent again
   // is older than the direct requests, so only the second applies.
   bool follows_direct_requests(const Request& request) const;
-  bool follows_other_batch(const Request& request, const Destination& coordinator,
+  bool follows_other_batch(const Request& request, const Destination& leader,
                            const Destination* to) const;
   // A lone node orders only the requests for one key. But a request there waits for the batches
   // that were sent while the node was in a cluster, and a push waits for earlier writes.

@@ -59,11 +59,11 @@ class WatchedVersions : public ReplySink {
   std::vector<WatchedKey> keys_;
 };
 
-// Sends the request to the coordinator of its first key, in a batch of its own.
+// Sends the request to the leader of its first key, in a batch of its own.
 void send_separately(ShardEngine& engine, Pipeline& root, const Request& request,
                      std::shared_ptr<ReplySink> sink, Pipeline::Receipts receipts) {
   const auto pipeline = std::make_shared<Pipeline>(root, receipts);
-  pipeline->add(request, coordinator_of(engine, request), {nullptr, std::move(sink)});
+  pipeline->add(request, leader_of(engine, request), {nullptr, std::move(sink)});
   pipeline->flush();
 }
 
@@ -106,7 +106,7 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   }
   if (spec.transfers_value || follows_links(request)) [[unlikely]]
     return run_with_links(request);
-  if (engine_.coordinator().ready(request.keys)) [[likely]] {
+  if (engine_.scheduler().ready(request.keys)) [[likely]] {
     connection_.run_here(request);
     return Dispatch::go_on;
   }
@@ -124,7 +124,7 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
 // next batch could overtake it if the shard refused it.
 Dispatch RequestRouter::run_with_links(const Request& request) {
   if (replies_.has_pending()) return Dispatch::stop;
-  if (engine_.coordinator().ready(request.keys) &&
+  if (engine_.scheduler().ready(request.keys) &&
       !(request.spec->transfers_value && transfers_large_value(engine_, request))) {
     OutputBuffer& out = replies_.tail();
     const size_t begin = out.size();
@@ -192,12 +192,12 @@ bool RequestRouter::is_paused() const { return pipeline_->is_paused(); }
 
 bool RequestRouter::is_stalled() const { return has_segment_ || pipeline_->is_stalled(); }
 
-// A read runs as on a lone node if this shard coordinates its keys or holds read leases on them,
-// none of them has a write in flight, and it overtakes no earlier request of its connection.
+// A read runs as on a lone node if this shard leads its keys or holds read leases on them, none of
+// them has a write in flight, and it overtakes no earlier request of its connection.
 bool RequestRouter::can_read_locally(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() || spec.quorums != nullptr || !request.quorums.empty() ||
-      spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator || follows_links(request)) {
+      spec.has(command_flag::kNoMandatoryKeys) || spec.on_leader || follows_links(request)) {
     return false;
   }
   if (!pipeline_->order().may_read_here(request)) return false;
@@ -205,7 +205,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
   const auto is_here = [&](const object::Key& key) {
     return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
   };
-  return engine_.coordinator().ready(request.keys) && std::ranges::all_of(request.keys, is_here);
+  return engine_.scheduler().ready(request.keys) && std::ranges::all_of(request.keys, is_here);
 }
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
@@ -261,7 +261,7 @@ runtime::Async<void> RequestRouter::run_segment(std::unique_ptr<PipelineSegment>
 }
 
 Dispatch RequestRouter::send_keyless_script(const Request& request) {
-  QUORATE_ASSERT(engine_.shard_cluster()->view()->has_one_coordinator());
+  QUORATE_ASSERT(engine_.shard_cluster()->view()->has_one_leader());
   if (is_stalled()) return Dispatch::stop;
   const object::Key key = key_of_keyless_script(engine_, request.args, request.db);
   Request with_key = request;
@@ -294,7 +294,7 @@ void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink
 }
 
 void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink> sink) {
-  // A script goes to the coordinator of its first key, and locks the other keys from there.
+  // A script goes to the leader of its first key, and locks the other keys from there.
   if (runs_script(*request.spec)) {
     using enum Pipeline::Receipts;
     const bool has_receipt = engine_.cluster().view().may_discard_writes();
@@ -318,7 +318,7 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
   if (!request.spec->may_write()) {
     return start_optimistic_read(engine_, request, std::move(sink), std::move(run_per_key));
   }
-  // WAIT must ask the nodes that coordinate the slots when the write has ended, after any failover.
+  // WAIT must ask the nodes that lead the slots when the write has ended, after any failover.
   // `sink` keeps the connection alive, and with it this router.
   auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
                      sink = std::move(sink)](const auto& replies) {
@@ -343,7 +343,7 @@ void RequestRouter::send_parts(const Request& request, std::shared_ptr<ReplySink
   for (size_t i = 0; i < split.size(); ++i) {
     Request part = split.part(i);
     part.successors = split.size() == 1 ? Successors::none : Successors::reads;
-    const Destination to = destination_of(engine_, part, coordinator_of(engine_, part));
+    const Destination to = destination_of(engine_, part, leader_of(engine_, part));
     if (to.node) ++engine_.statistics().forwarded_commands;
     pipeline->add(part, to, {nullptr, split.sink(i)});
   }

@@ -26,7 +26,7 @@ struct Recipient {
   PendingReply* place = nullptr;  // It is null for a part of a larger request.
   std::shared_ptr<ReplySink> sink = nullptr;
   uint64_t number = 0;              // the position of the request in its Pipeline
-  bool is_repeated_script = false;  // A coordinator has failed while it had the request.
+  bool is_repeated_script = false;  // A leader has failed while it had the request.
 
   void deliver(Connection& connection, std::string_view reply) const {
     if (sink != nullptr) return sink->replied(reply);

@@ -5,9 +5,9 @@
 // it. Requests for another node are kept only as the message that the Forwarder sends.
 //
 // A request that has not run, or that was certainly not delivered, goes into the RetryQueue. If a
-// batch for an elected coordinator gets no response, its receipt says which requests those are, and
-// has the replies of the others. Without a receipt, a write that may have arrived is never sent
-// twice: its reply is -UNCERTAIN. The same holds for a script that may have crashed the coordinator
+// batch for an elected leader gets no response, its receipt says which requests those are, and has
+// the replies of the others. Without a receipt, a write that may have arrived is never sent twice:
+// its reply is -UNCERTAIN. The same holds for a script that may have crashed the leader
 // (CompletedScripts).
 //
 // Thread: the connection's shard (the origin).
@@ -67,7 +67,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Whether a request names the key. It may also be true if none does.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
   EarlierRequests summary;
-  // The Pipeline sets this for a read whose coordinator is not the destination.
+  // The Pipeline sets this for a read whose leader is not the destination.
   bool has_replica_reads = false;
   // The Pipeline clears this for a script in a cluster whose writes need no majority.
   bool may_have_receipt = true;

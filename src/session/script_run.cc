@@ -101,9 +101,9 @@ bool ScriptRun::must_lock_first() const {
   if (!engine_.clustered()) return will_leave_slot();
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
   const auto is_here = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot) && view.self_coordinates(key.slot);
+    return engine_.store().shape().owns(key.slot) && view.self_leads(key.slot);
   };
-  const bool has_one_group = view.has_one_coordinator() && engine_.shards() == 1;
+  const bool has_one_group = view.has_one_leader() && engine_.shards() == 1;
   const bool will_leave_group = request_.db == 0 && !has_one_group && will_leave_slot();
   return caller_ == Caller::waits_without_keys || will_leave_group ||
          !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
@@ -113,7 +113,7 @@ bool ScriptRun::must_lock_first() const {
 bool ScriptRun::needs_speculation() const {
   if (engine_.clustered()) return !request_.keys.empty() || request_.db != 0;
   return engine_.shards() > 1 || engine_.placement().is_changing() ||
-         !engine_.coordinator().lock_table().idle();
+         !engine_.scheduler().lock_table().idle();
 }
 
 bool ScriptRun::speculate() {
@@ -322,7 +322,7 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 }
 
 bool ScriptRun::is_available(const object::Key& key) {
-  const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
+  const coordinator::SlotLockTable& lock_table = engine_.scheduler().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
   // If this replica is damaged, a transaction finds the key at another one.
   if (engine_.clustered() && !engine_.store().load_blocking(key)) return false;
@@ -341,9 +341,9 @@ bool ScriptRun::is_available_without_lock(const object::Key& key) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   coordinator::Admission& admission = cluster.admission();
   if (speculation_ != nullptr && !speculation_->stays_in_group(key)) return false;
-  if (is_declared(key) && cluster.view()->self_coordinates(key.slot)) return true;
+  if (is_declared(key) && cluster.view()->self_leads(key.slot)) return true;
   if (may_wait() && speculation_ == nullptr) return false;
-  if (!engine_.coordinator().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
+  if (!engine_.scheduler().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
       !admission.rely_on({&key.slot, 1}) || admission.meets_other_kind(key, request_.quorums)) {
     return false;
   }

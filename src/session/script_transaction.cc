@@ -21,7 +21,7 @@ namespace {
 
 using runtime::Async;
 
-// The delay before a restart while a slot changes its coordinator.
+// The delay before a restart while a slot changes its leader.
 constexpr uint64_t kTryAgainUs = 100'000;
 constexpr unsigned kRestartsMax = 50;
 
@@ -44,7 +44,7 @@ void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver
 Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
                                   Ended ended) {
   std::string reply = co_await run->run_and_commit();
-  run->engine_.coordinator().after_turn(
+  run->engine_.scheduler().after_turn(
       *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
 }
 
@@ -138,7 +138,7 @@ Async<runtime::Status> ScriptRun::lock() {
   co_return status;
 }
 
-// Aborts the transaction, to take the script lock or because a slot has changed its coordinator.
+// Aborts the transaction, to take the script lock or because a slot has changed its leader.
 Async<void> ScriptRun::start_over() {
   drop_thread();
   state_ = State::awaits_keys;

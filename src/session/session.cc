@@ -41,7 +41,7 @@ inline bool may_run_here(ShardEngine& engine, const CommandSpec& spec, const obj
   if (!engine.clustered()) return true;
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   return (!spec.may_write() && cluster.replica_reads().leases().usable()) ||
-         cluster.view()->self_coordinates(key.slot);
+         cluster.view()->self_leads(key.slot);
 }
 
 }  // namespace

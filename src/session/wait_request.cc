@@ -65,20 +65,20 @@ runtime::Async<void> WaitRequest::run() {
 void WaitRequest::collect() {
   const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
-  object::SlotSet coordinated = written_.everywhere() ? object::SlotSet::all() : object::SlotSet();
+  object::SlotSet led_slots = written_.everywhere() ? object::SlotSet::all() : object::SlotSet();
   for (WrittenSlots::Place& place : written_.places()) {
     const std::optional<object::NodeId>& node = place.node();
     const bool has_failed = node && !cluster.seems_reachable(*node);
-    if (node == WrittenSlots::kCoordinator || (has_failed && !written_.has_last_write(place))) {
-      coordinated.add(place.slots());
+    if (node == WrittenSlots::kLeader || (has_failed && !written_.has_last_write(place))) {
+      led_slots.add(place.slots());
     } else {
       add_parts({node, 0, place.slots()});
     }
   }
-  for (cluster::ClusterView::Place place = 0; place < view.coordinated_slots().size(); ++place) {
-    Part whole{{}, 0, view.coordinated_slots()[place], view.may_discard_writes()};
+  for (cluster::ClusterView::Place place = 0; place < view.led_slots().size(); ++place) {
+    Part whole{{}, 0, view.led_slots()[place], view.may_discard_writes()};
     if (place != view.self()) whole.node = view.member(place).id;
-    whole.slots.keep(coordinated);
+    whole.slots.keep(led_slots);
     add_parts(whole);
   }
 }
@@ -87,7 +87,7 @@ void WaitRequest::add_parts(const Part& whole) {
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     Part part{whole.node, shard, {}, whole.in_term};
     whole.slots.for_each([&](uint16_t slot) {
-      if (engine_.coordinator().shard_of(slot) == shard) part.slots.add(slot);
+      if (engine_.scheduler().shard_of(slot) == shard) part.slots.add(slot);
     });
     if (!part.slots.empty()) parts_.push_back(part);
   }

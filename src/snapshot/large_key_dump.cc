@@ -28,7 +28,7 @@ SnapshotResponse LargeKeyDump::next() {
     write_piece_head(output, key_.name, encoding_, expiry_ms_);
     return {Kind::head, output.take(), key_.db};
   }
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   RdbPiece piece(space, type_);
   elements_.read(piece_bytes(engine_), [&](const storage::ElementView& element) {
     if (piece.is_metadata(element)) {

@@ -42,7 +42,7 @@ ShardSnapshot::ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
     : engine_(engine),
       store_(engine.store()),
       slots_(plan.is_for_restore_point() ? object::SlotSet() : plan.read),
-      watched_(plan.coordinated),
+      watched_(plan.led_slots),
       for_replica_(plan.for_replica),
       origin_(plan.origin),
       details_omitted_(std::move(details_omitted)) {
@@ -127,7 +127,7 @@ void ShardSnapshot::will_flush(uint16_t db, uint16_t slot) {
 void ShardSnapshot::capture(const object::Key& key) {
   if (place_of(key) < passed_ || is_own_key(key.name)) return;
   const auto [id, is_new] = captured_.emplace(place_of(key), key.name);
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   coordinator::KeyRef ref{key, store_.find(key), true};
   if (!is_new || ref.entry == nullptr || !ref.entry->live_at(space.due_ms())) return;
   if (is_empty_array(space, ref)) return;
@@ -167,7 +167,7 @@ void ShardSnapshot::capture(const object::Key& key) {
 void ShardSnapshot::capture_or_postpone(const repair::KeyName& name) {
   const object::Key key = name.key(engine_.hash_seed());
   const coordinator::KeyRef ref{key, store_.find(key), true};
-  coordinator::VectorGraphs* const graphs = engine_.coordinator().keys().vector_graphs();
+  coordinator::VectorGraphs* const graphs = engine_.scheduler().keys().vector_graphs();
   const bool is_set =
       storage::is_visible(ref.entry) && ref.type() == storage::ElementType::vector_set;
   if (is_set && !captured_.contains({place_of(key), name.name}) && graphs->is_building(ref)) {

@@ -38,30 +38,30 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
   }
 }
 
-// A slot is read from its coordinator. The replication stream continues from this node's own
-// copies, so a file for a replica is read from those where they exist.
+// A slot is read from its leader. The replication stream continues from this node's own copies, so
+// a file for a replica is read from those where they exist.
 std::optional<std::vector<SnapshotBarrier::Plan>> SnapshotBarrier::plan() const {
   if (!engine_.clustered()) {
     Plan own{std::nullopt, request_};
-    own.request.coordinated = own.request.read = object::SlotSet::all();
+    own.request.led_slots = own.request.read = object::SlotSet::all();
     return std::vector{own};
   }
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
   std::vector<SnapshotRequest> requests(view.members().size(), request_);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-    const auto coordinator = view.coordinator(slot);
-    if (coordinator == cluster::ClusterView::kNobody) return std::nullopt;
-    requests[coordinator].coordinated.add(slot);
+    const auto leader = view.leader(slot);
+    if (leader == cluster::ClusterView::kNobody) return std::nullopt;
+    requests[leader].led_slots.add(slot);
     const bool own_copy = request_.for_replica && view.holds(slot, view.self());
-    requests[own_copy ? view.self() : coordinator].read.add(slot);
+    requests[own_copy ? view.self() : leader].read.add(slot);
   }
   std::vector<Plan> plans;
   for (size_t place = 0; place < requests.size(); ++place) {
     const object::NodeId& node = view.members()[place].id;
     if (node == view.self_id()) {
       plans.push_back({std::nullopt, requests[place]});
-    } else if (!requests[place].coordinated.empty() || cluster.seems_reachable(node)) {
+    } else if (!requests[place].led_slots.empty() || cluster.seems_reachable(node)) {
       plans.push_back({node, requests[place]});
     }
   }
@@ -74,7 +74,7 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::prepare(const std::vector<Plan
   for (const auto& [node, request] : plans) {
     for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
       shards_.push_back({node, shard});
-      steps.push_back({shards_.back(), request, node && request.coordinated.empty()});
+      steps.push_back({shards_.back(), request, node && request.led_slots.empty()});
     }
   }
   return run_round(std::move(steps));

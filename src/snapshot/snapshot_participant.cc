@@ -41,7 +41,7 @@ void confirm_capture(ShardEngine& engine, const SnapshotRequest& plan,
   if (!view.may_discard_writes() || quorums_of(plan).in(view.quorum()).read == 1)
     return respond({});
   object::SlotSet own;  // A shard has leases only on its own slots.
-  plan.coordinated.for_each([&](uint16_t slot) {
+  plan.led_slots.for_each([&](uint16_t slot) {
     if (engine.store().shape().owns(slot)) own.add(slot);
   });
   cluster.confirm_read(
@@ -127,10 +127,10 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
     return {Kind::busy, "a transaction is being recovered"};
   }
   if (engine_.placement().is_changing()) return {Kind::busy, "a colocation rule is moving keys"};
-  if (plan.coordinated.empty() && part.from) return {};
+  if (plan.led_slots.empty() && part.from) return {};
   if (engine_.availability().loading()) return {Kind::unavailable, "a node is loading its keys"};
   if (!engine_.availability().killer().empty()) return {Kind::busy, "a script is running"};
-  if (engine_.coordinator().lock_table().has_extended_transactions() ||
+  if (engine_.scheduler().lock_table().has_extended_transactions() ||
       (engine_.clustered() && engine_.participant().is_writing_large_value())) {
     return {Kind::busy, "a large key is being moved or restored"};
   }
@@ -139,7 +139,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   }
   if (!engine_.clustered()) return {};
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums_of(plan)); !all) {
+  if (const auto all = cluster.admission().has_all_keys(plan.led_slots, quorums_of(plan)); !all) {
     const bool is_unsettled = all.error().code == ErrorCode::unsettled;
     return {is_unsettled ? Kind::busy : Kind::unavailable, error_text(all.error())};
   }
@@ -174,7 +174,7 @@ StreamLag SnapshotParticipant::stream_lag(const Part& part) {
 // read from the requesting node's own copies, so that node must also have all changes made here.
 bool SnapshotParticipant::is_quiescent(const Part& part) {
   if (runtime::mutant(runtime::Mutant::snapshot_within_transaction)) return true;
-  if (engine_.coordinator().lock_table().has_transactions()) return false;
+  if (engine_.scheduler().lock_table().has_transactions()) return false;
   if (!engine_.clustered()) return true;
   if (engine_.participant().is_recovering() || engine_.flushes_in_flight() != 0) return false;
   return !part.plan.for_replica || !part.from ||

@@ -69,7 +69,7 @@ TEST_F(ClusterViewTest, ALoneNodeOwnsEverything) {
   EXPECT_EQ(view.quorum(), (Quorum{1, 1, 1}));
   EXPECT_EQ(view.configured(), Quorum{});
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    ASSERT_TRUE(view.self_coordinates(static_cast<uint16_t>(slot)));
+    ASSERT_TRUE(view.self_leads(static_cast<uint16_t>(slot)));
     ASSERT_EQ(view.preference_list(static_cast<uint16_t>(slot)).size(), 1U);
   }
 }
@@ -93,7 +93,7 @@ TEST_F(ClusterViewTest, PlacesOfTheRingAreIndexesOfMembers) {
   EXPECT_EQ(view.quorum(), (Quorum{3, 2, 2}));
 }
 
-TEST_F(ClusterViewTest, TheFirstHealthyMemberCoordinates) {
+TEST_F(ClusterViewTest, TheFirstHealthyMemberLeads) {
   for (unsigned i = 1; i <= 5; ++i) join(i);
   make();
   liveness_[scattered_id(2)] = Liveness::suspected;
@@ -101,18 +101,18 @@ TEST_F(ClusterViewTest, TheFirstHealthyMemberCoordinates) {
   const ClusterView& view = make();
   EXPECT_EQ(view.healthy_members(), 3U);
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    // All slots of a group have the coordinator of its first one.
+    // All slots of a group have the leader of its first one.
     const auto list =
         view.preference_list(view.groups().of(static_cast<uint16_t>(slot)).first_slot);
     Place expected = ClusterView::kNobody;
     for (const Place place : list) {
       if (expected == ClusterView::kNobody && view.member(place).healthy()) expected = place;
     }
-    ASSERT_EQ(view.coordinator(static_cast<uint16_t>(slot)), expected);
+    ASSERT_EQ(view.leader(static_cast<uint16_t>(slot)), expected);
   }
 }
 
-TEST_F(ClusterViewTest, WithNobodyHealthyTheLeastIllCoordinates) {
+TEST_F(ClusterViewTest, WithNobodyHealthyTheLeastIllLeads) {
   for (unsigned i = 1; i <= 4; ++i) join(i);
   for (unsigned i = 2; i <= 4; ++i) liveness_[scattered_id(i)] = Liveness::dead;
   liveness_[scattered_id(3)] = Liveness::suspected;
@@ -122,7 +122,7 @@ TEST_F(ClusterViewTest, WithNobodyHealthyTheLeastIllCoordinates) {
     const auto list = view.preference_list(static_cast<uint16_t>(slot));
     const bool with_self = std::ranges::find(list, view.self()) != list.end();
     const Place expected = with_self ? view.self() : view.find(scattered_id(3));
-    ASSERT_EQ(view.coordinator(static_cast<uint16_t>(slot)), expected);
+    ASSERT_EQ(view.leader(static_cast<uint16_t>(slot)), expected);
     by_suspected += with_self ? 0 : 1;
   }
   EXPECT_GT(by_suspected, 0U);
@@ -344,10 +344,10 @@ TEST_F(ClusterViewTest, ANodeThatWasRemovedIsNowhere) {
   const ClusterView& view = make();
   EXPECT_EQ(view.self(), ClusterView::kNobody);
   EXPECT_FALSE(view.alone());
-  EXPECT_FALSE(view.self_coordinates(0));
-  EXPECT_EQ(view.member(view.coordinator(0)).id, scattered_id(2));
+  EXPECT_FALSE(view.self_leads(0));
+  EXPECT_EQ(view.member(view.leader(0)).id, scattered_id(2));
   change(2, [](Member& member) { member.status = MemberStatus::left; });
-  EXPECT_EQ(make().coordinator(0), ClusterView::kNobody);
+  EXPECT_EQ(make().leader(0), ClusterView::kNobody);
 }
 
 }  // namespace

@@ -54,7 +54,7 @@ class ElectionModel {
   };
   struct Replica {
     object::NodeId id{};
-    storage::Standing standing;
+    storage::HardState hard_state;
     std::array<Turns, kKeys> data, seen;
     Keys adopted;               // The tail has these keys,
     Turns uncommitted;          // and those of these turns.
@@ -93,17 +93,18 @@ class ElectionModel {
     return keys;
   }
   static void resolve(Replica& at, const Ballot& term, Keys keys) {
-    at.standing.tail_term = term;
-    at.standing.torn = false;
+    at.hard_state.tail_term = term;
+    at.hard_state.torn = false;
     at.adopted = keys;
     at.uncommitted.reset();
   }
   bool has_foreign_tail(const Replica& at) const {
-    return tail(at).any() && (at.standing.torn || at.standing.tail_term != at.standing.promised);
+    return tail(at).any() &&
+           (at.hard_state.torn || at.hard_state.tail_term != at.hard_state.promised);
   }
   static void promise(Replica& at, const Ballot& ballot) {
-    if (ballot <= at.standing.promised) return;
-    at.standing.promised = ballot;
+    if (ballot <= at.hard_state.promised) return;
+    at.hard_state.promised = ballot;
     at.is_source = false;
     at.role = Role::follower;
   }
@@ -136,10 +137,11 @@ class ElectionModel {
   void note(const Replica& at, std::string_view what) {
     history_ += fmt::format("{} {:<12}", at.id[0], what);
     for (const Replica& of : replicas_) {
-      const storage::Standing& standing = of.standing;
-      history_ += fmt::format(" | installed {} complete {} tail {:3} of {}{}",
-                              standing.installed.round, standing.complete.round, text_of(tail(of)),
-                              standing.tail_term.round, standing.torn ? '!' : ' ');
+      const storage::HardState& hard_state = of.hard_state;
+      history_ +=
+          fmt::format(" | installed {} complete {} tail {:3} of {}{}", hard_state.installed.round,
+                      hard_state.complete.round, text_of(tail(of)), hard_state.tail_term.round,
+                      hard_state.torn ? '!' : ' ');
     }
     history_ += '\n';
   }
@@ -147,7 +149,7 @@ class ElectionModel {
   void restart(Replica& at) {
     at.is_source = false;
     at.role = Role::follower;
-    at.receipts = ReceiptLog(at.standing.promised, UINT64_MAX);
+    at.receipts = ReceiptLog(at.hard_state.promised, UINT64_MAX);
     note(at, "restarts");
   }
 
@@ -157,7 +159,7 @@ class ElectionModel {
     std::vector<Vote> votes;
     for (const Replica* const of : voters) {
       votes.push_back(
-          {of->id, true, of->standing, tail(*of).any(), text_of(tail(*of)), of->receipts});
+          {of->id, true, of->hard_state, tail(*of).any(), text_of(tail(*of)), of->receipts});
     }
     return votes;
   }
@@ -187,8 +189,8 @@ class ElectionModel {
     if (repair(at, adopted, sources, replacement) &&
         (!plan->fetches_all || pull(at, sources, ~Keys()))) {
       resolve(at, ballot, plan->is_discard_final ? Keys() : tail(at));
-      at.standing.installed = ballot;
-      at.standing.complete = ballot;
+      at.hard_state.installed = ballot;
+      at.hard_state.complete = ballot;
       at.role = Role::proposed;
       at.installers = plan->installers;
     }
@@ -229,16 +231,16 @@ class ElectionModel {
     at.has_discards =
         replacement != nullptr || has_discards(&at) || std::ranges::any_of(sources, has_discards);
     at.adopted |= adopted | own;
-    at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed);
-    if (at.has_discards) at.standing.torn = true;
+    at.hard_state.tail_term = std::max(at.hard_state.tail_term, at.hard_state.installed);
+    if (at.has_discards) at.hard_state.torn = true;
     for (const Replica* const source : sources) {
       if ((adopted & tail(*source)).none()) continue;
       if (is_interrupted()) return false;
-      if (is_interrupted()) at.standing.torn = true;  // The tail is too large to stage.
-      if (at.standing.torn) continue;
+      if (is_interrupted()) at.hard_state.torn = true;  // The tail is too large to stage.
+      if (at.hard_state.torn) continue;
       const auto before = at.data;
       merge(at, *source, tail(*source));
-      if (at.data != before) at.receipts = ReceiptLog(at.standing.tail_term, UINT64_MAX);
+      if (at.data != before) at.receipts = ReceiptLog(at.hard_state.tail_term, UINT64_MAX);
     }
     const size_t first = random_->below(kKeys);
     for (size_t i = 0; i < kKeys && replacement != nullptr; ++i) {
@@ -253,13 +255,13 @@ class ElectionModel {
   }
 
   void install(Replica& leader, Replica& at) {
-    const Ballot ballot = leader.standing.installed;
+    const Ballot ballot = leader.hard_state.installed;
     const bool is_proposed = leader.role == Role::proposed;
     if (is_proposed && std::ranges::count(leader.installers, at.id) == 0) return;
     promise(at, ballot);
-    if (at.standing.promised != ballot) return;
-    if (at.standing.installed != ballot || has_foreign_tail(at)) {
-      const bool discards = has_foreign_tail(at) && (at.standing.torn || !at.is_source);
+    if (at.hard_state.promised != ballot) return;
+    if (at.hard_state.installed != ballot || has_foreign_tail(at)) {
+      const bool discards = has_foreign_tail(at) && (at.hard_state.torn || !at.is_source);
       const Keys copied = is_proposed ? tail(leader) : Keys();
       if (discards && !is_proposed && (tail(at) & tail(leader)).any()) return;
       const bool catches_up = is_proposed;
@@ -268,14 +270,14 @@ class ElectionModel {
         return note(at, "fails");
       }
       resolve(at, ballot, is_proposed && followers_have_tails() ? tail(at) : Keys());
-      at.standing.installed = leader.standing.installed;
-      if (catches_up) at.standing.complete = ballot;
+      at.hard_state.installed = leader.hard_state.installed;
+      if (catches_up) at.hard_state.complete = ballot;
     } else if (is_proposed || tail(leader).none()) {
       merge(at, leader, ~Keys());
-      at.standing.complete = ballot;
+      at.hard_state.complete = ballot;
     }
     const auto installed = std::ranges::count_if(
-        replicas_, [&](const Replica& of) { return of.standing.installed == ballot; });
+        replicas_, [&](const Replica& of) { return of.hard_state.installed == ballot; });
     if (is_proposed && std::cmp_greater_equal(installed, majority()) && !is_interrupted()) {
       leader.role = Role::established;
       for (size_t key = 0; key < kKeys; ++key) {
@@ -293,12 +295,12 @@ class ElectionModel {
     const size_t number = turns_.size();
     turns_.push_back({keys, leader.data});
     apply(leader, number, true);
-    const Ballot ballot = leader.standing.promised;
+    const Ballot ballot = leader.hard_state.promised;
     size_t copies = 1;
     for (Replica& at : replicas_) {
       if (&at == &leader || one_in(2)) continue;
       promise(at, ballot);
-      if (at.standing.promised != ballot || at.standing.installed != ballot) continue;
+      if (at.hard_state.promised != ballot || at.hard_state.installed != ballot) continue;
       at.adopted.reset();
       at.uncommitted &= leader.uncommitted;
       for (size_t turn = 0; turn <= number; ++turn) {
@@ -317,7 +319,7 @@ class ElectionModel {
       at.seen[key].set(turn);
     }
     at.uncommitted[turn] = is_in_tail;
-    at.receipts = ReceiptLog(at.standing.promised);
+    at.receipts = ReceiptLog(at.hard_state.promised);
   }
 
   // ---- checks

@@ -116,7 +116,7 @@ TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
 
 TEST_F(ElectionPlanTest, ReplacesOldAndTornTailsFromTheLastWinner) {
   Vote copier = vote_of(c_, second_, "half");
-  copier.standing.torn = true;
+  copier.hard_state.torn = true;
   const ElectionPlan planned =
       plan({vote_of(a_, first_, "old"), vote_of(b_, second_, "new"), copier});
   EXPECT_FALSE(planned.is_unverified);
@@ -127,7 +127,7 @@ TEST_F(ElectionPlanTest, ReplacesOldAndTornTailsFromTheLastWinner) {
 
 TEST_F(ElectionPlanTest, MergesNoOldTailAfterTheOnlyCompleteVoterWasGivenUp) {
   Vote behind = vote_of(c_, second_);
-  behind.standing.complete = first_;
+  behind.hard_state.complete = first_;
   const std::vector<Vote> votes{behind, vote_of(a_, first_, "old")};
   EXPECT_EQ(plan_election(votes, electorate_).error().code,
             runtime::ErrorCode::awaits_absent_voter);
@@ -162,7 +162,7 @@ TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
   EXPECT_EQ(last_turn({own, with_turns(vote_of(c_, first_), 0, 6)}), -1);
   const Vote restarted = with_turns(vote_of(a_, first_, "keys"), 0, UINT64_MAX);
   EXPECT_EQ(last_turn({own, restarted}), -1);
-  // A coordinator that has restarted discards its own tail if the others are a majority.
+  // A leader that has restarted discards its own tail if the others are a majority.
   const std::vector<Vote> all{restarted, own, with_turns(vote_of(c_, first_), 7)};
   EXPECT_EQ(last_turn(all), 7);
   EXPECT_EQ(plan(all).discards_from, b_);
@@ -184,14 +184,14 @@ TEST_F(ElectionPlanTest, DiscardsTheCandidatesTailOfAnEarlierTerm) {
 
 TEST_F(ElectionPlanTest, WaitsIfATailMayHideCommittedChangesThatTheOtherVoterLacks) {
   Vote behind = vote_of(c_, second_);
-  behind.standing.complete = first_;
+  behind.hard_state.complete = first_;
   EXPECT_THAT(refusal({vote_of(a_, first_, "keys"), behind}), HasSubstr("last committed changes"));
   EXPECT_EQ(refusal({vote_of(a_, first_, "keys"), behind, vote_of(b_, second_)}), "");
 }
 
 TEST_F(ElectionPlanTest, NeverAdoptsATornTail) {
   Vote torn = vote_of(c_, first_, "keys");
-  torn.standing.torn = true;
+  torn.hard_state.torn = true;
   const ElectionPlan planned = plan({vote_of(a_, first_), torn});
   EXPECT_EQ(copied_by(planned), "");
   EXPECT_TRUE(planned.sources.empty());
@@ -203,7 +203,7 @@ TEST_F(ElectionPlanTest, ReplacesTheTailOfAClosedGroupOnlyFromACompleteVoter) {
   const ElectionPlan planned = plan({sleeper, successor});
   EXPECT_EQ(copied_by(planned), "");
   EXPECT_EQ(planned.discards_from, c_);
-  successor.standing.complete = {};
+  successor.hard_state.complete = {};
   EXPECT_THAT(refusal({sleeper, successor}), HasSubstr("last committed changes"));
 }
 
@@ -212,7 +212,7 @@ TEST_F(ElectionPlanTest, NeedsAVoterOfAFirstTermThatWasOnlyProposed) {
   const Vote own{b_, true, {}, false, {}}, learner{c_, true, {}, false, {}};
   Vote installer = vote_of(a_, first_, "keys");
   EXPECT_THAT(plan({own, learner, installer}).sources, ElementsAre(a_, c_));
-  installer.standing.torn = true;
+  installer.hard_state.torn = true;
   electorate_ = {.majority = 2, .voters = 4};
   EXPECT_THAT(refusal({own, learner, installer}), HasSubstr("has all keys"));
 }
@@ -225,7 +225,7 @@ TEST_F(ElectionPlanTest, KeepsAnOutcomeOnlyWithItsTail) {
   EXPECT_EQ(plan({vote_of(b_, first_), deposed, vote_of(c_, first_)}).records, "intent;");
 }
 
-TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastCoordinatorWinsAgain) {
+TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastLeaderWinsAgain) {
   EXPECT_FALSE(plan({vote_of(a_, first_, "keys"), vote_of(b_, first_)}).fetches_all);
   EXPECT_TRUE(plan({vote_of(b_, first_), vote_of(a_, first_)}).fetches_all);
 }

@@ -33,11 +33,11 @@ TEST(ReadLeaseMessages, NoticesRejectUnknownKinds) {
   EXPECT_FALSE(wire::decode<LeaseNotice>(bytes));
 }
 
-TEST(ReadLeaseMessages, ClockDigestsIgnoreHandlesAndLaterDotsOfTheCoordinator) {
-  const object::Actor coordinator{{1}, 1}, other{{2}, 1};
+TEST(ReadLeaseMessages, ClockDigestsIgnoreHandlesAndLaterDotsOfTheLeader) {
+  const object::Actor leader{{1}, 1}, other{{2}, 1};
   object::ActorTable here, there;
-  const object::ActorId own = here.intern(coordinator), other_here = here.intern(other);
-  const object::ActorId other_there = there.intern(other), foreign = there.intern(coordinator);
+  const object::ActorId own = here.intern(leader), other_here = here.intern(other);
+  const object::ActorId other_there = there.intern(other), foreign = there.intern(leader);
   const uint64_t digest = clock_digest({{own, 1}, {own, 2}, {other_here, 1}}, {own, 2}, here);
 
   object::CausalContext replica = {{foreign, 1}, {other_there, 1}};

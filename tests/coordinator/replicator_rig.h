@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/replication/replicator.h"
 
 #include "coordinator/shard_rig.h"
@@ -69,13 +69,13 @@ class ReplicatorRig : public testing::Test {
     ReplicatorSettings settings;
     settings.unacknowledged_bytes_max = 4096;
     replicator_ = std::make_unique<Replicator>(
-        Replicator::Parts{*shard.loop, *calls_, *shard.coordinator, rig_.actors, directory_},
+        Replicator::Parts{*shard.loop, *calls_, *shard.scheduler, rig_.actors, directory_},
         settings);
     directory_.replicator = replicator_.get();
-    shard.coordinator->set_barrier(replicator_.get());
+    shard.scheduler->set_barrier(replicator_.get());
     shard.store->subscribe(storage::StoreEvent::local_change, *replicator_);
-    shard.loop->set_turn_end([this, coordinator = shard.coordinator.get()] {
-      (void)coordinator->end_turn();
+    shard.loop->set_turn_end([this, scheduler = shard.scheduler.get()] {
+      (void)scheduler->end_turn();
       calls_->flush();
     });
     network_.listen(*shard.loop, kPort, [this](std::unique_ptr<runtime::Stream> stream) {
@@ -85,7 +85,7 @@ class ReplicatorRig : public testing::Test {
   }
   ~ReplicatorRig() override {
     rig_.shards[0].store->unsubscribe(storage::StoreEvent::local_change, *replicator_);
-    rig_.shards[0].coordinator->set_barrier(nullptr);
+    rig_.shards[0].scheduler->set_barrier(nullptr);
     rig_.shards[0].loop->set_turn_end([] {});
   }
 
@@ -125,8 +125,8 @@ class ReplicatorRig : public testing::Test {
   void set(const std::string& name, const std::string& value) {
     ShardRig::Shard& shard = rig_.shards[0];
     shard.loop->post([&, name, value] {
-      KeyRef ref = shard.coordinator->keys().open(rig_.key(name));
-      shard.coordinator->keys().put(ref, value, 0);
+      KeyRef ref = shard.scheduler->keys().open(rig_.key(name));
+      shard.scheduler->keys().put(ref, value, 0);
     });
   }
   bool nothing_pending() const {

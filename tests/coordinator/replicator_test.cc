@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/coordinator/replication/copy_waits.h"
@@ -446,7 +446,7 @@ TEST_F(ReplicatorOfColdKeys, KeepsOnlyTheKeysOfAWaitingTurnInMemory) {
   std::string turn;
   writer_.finish(turn);
   rig_.cold_pool->stand_still_until(rig_.world.now_us() + 10 * kSecond);
-  ChangeIntake intake(*rig_.shards[0].coordinator, directory_, [](auto&&...) {});
+  ChangeIntake intake(*rig_.shards[0].scheduler, directory_, [](auto&&...) {});
   std::optional<Applied> applied;
   rig_.shards[0].loop->post([&] {
     intake.apply_whole(

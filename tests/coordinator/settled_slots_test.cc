@@ -63,8 +63,8 @@ class SettledSlotsTest : public testing::Test {
     });
     return slots;
   }
-  std::set<uint16_t> coordinated() const {
-    return slots_where([this](uint16_t slot) { return view_->self_coordinates(slot); });
+  std::set<uint16_t> led_slots() const {
+    return slots_where([this](uint16_t slot) { return view_->self_leads(slot); });
   }
   std::set<uint16_t> settled() const {
     return slots_where([this](uint16_t slot) { return slots_.settled(slot); });
@@ -87,16 +87,16 @@ class SettledSlotsTest : public testing::Test {
       1};
 };
 
-TEST_F(SettledSlotsTest, SettlesTheSlotsThatTheNodeCoordinates) {
+TEST_F(SettledSlotsTest, SettlesTheSlotsThatTheNodeLeads) {
   publish();
   EXPECT_TRUE(settled().empty());
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
   publish();
   slots_.doubt(cluster::id_of(99));
   slots_.end_turn();
   EXPECT_TRUE(pulls_.empty());
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
 }
 
 TEST_F(SettledSlotsTest, AReplicaThatFailsOrRecoversUnsettlesItsSlots) {
@@ -111,7 +111,7 @@ TEST_F(SettledSlotsTest, AReplicaThatFailsOrRecoversUnsettlesItsSlots) {
     EXPECT_FALSE(settled().empty());
     for (const uint16_t slot : settled()) EXPECT_FALSE(holds(2, slot)) << slot;
     finish_pulls();
-    EXPECT_EQ(settled(), coordinated());
+    EXPECT_EQ(settled(), led_slots());
   }
 }
 
@@ -123,30 +123,30 @@ TEST_F(SettledSlotsTest, APullThatBeganBeforeADoubtSettlesNothing) {
   slots_.end_turn();
   for (const uint16_t slot : settled()) EXPECT_FALSE(holds(3, slot)) << slot;
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
 }
 
 TEST_F(SettledSlotsTest, PullsFromAFailedNodeHoldUpNoSlot) {
   publish();
   auto stuck = std::exchange(pulls_, {});
-  EXPECT_LT(stuck.size(), coordinated().size());
+  EXPECT_LT(stuck.size(), led_slots().size());
   fail(2);
   fail(3);
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
   for (auto& done : stuck) done(runtime::fail("the node does not respond"));
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
 }
 
-TEST_F(SettledSlotsTest, GivesUpTheSlotsOfAnotherCoordinator) {
+TEST_F(SettledSlotsTest, GivesUpTheSlotsOfAnotherLeader) {
   fail(3);
   auto late = std::exchange(pulls_, {});
-  const size_t with_those_of_node_3 = coordinated().size();
+  const size_t with_those_of_node_3 = led_slots().size();
   recover(3);
   for (auto& done : late) done({});
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
   EXPECT_LT(settled().size(), with_those_of_node_3);
 }
 
@@ -154,31 +154,31 @@ TEST_F(SettledSlotsTest, RetriesFailedPulls) {
   publish();
   finish_pulls(false);
   EXPECT_TRUE(settled().empty());
-  EXPECT_EQ(slots_.statistics().failed, coordinated().size());
+  EXPECT_EQ(slots_.statistics().failed, led_slots().size());
   world_.run_for(1'000'000);
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
 }
 
 TEST_F(SettledSlotsTest, SettlesNoSlotBeforeTheNodeMayOrderItsWrites) {
   publish();
-  const uint16_t slot = *coordinated().begin();
+  const uint16_t slot = *led_slots().begin();
   without_term_.insert(slot);
   slots_.doubt_all();
   finish_pulls();
   EXPECT_FALSE(slots_.claimed(slot));
-  EXPECT_EQ(settled().size() + 1, coordinated().size());
+  EXPECT_EQ(settled().size() + 1, led_slots().size());
   without_term_.clear();
   world_.run_for(1'000'000);
   finish_pulls();
-  EXPECT_EQ(settled(), coordinated());
+  EXPECT_EQ(settled(), led_slots());
 }
 
 TEST_F(SettledSlotsTest, ACommandWaitsForAClaimForASecond) {
   world_.run_for(1000);
   publish();
   finish_pulls();
-  const uint16_t slot = *coordinated().begin();
+  const uint16_t slot = *led_slots().begin();
   unsigned resumed = 0;
   slots_.doubt_all();
   EXPECT_TRUE(slots_.worth_waiting(slot));
@@ -199,17 +199,17 @@ TEST_F(SettledSlotsTest, ACommandWaitsForAClaimForASecond) {
   EXPECT_FALSE(slots_.worth_waiting(slot));
 }
 
-// Their previous coordinator may still be at work, however long this node has known the slots.
+// Their previous leader may still be at work, however long this node has known the slots.
 TEST_F(SettledSlotsTest, SlotsThatComeFromAnotherNodeAreWorthWaitingFor) {
   world_.run_for(10 * SettledSlots::kWaitUs);
   publish();
   finish_pulls();
-  const auto before = coordinated();
+  const auto before = led_slots();
   without_term_ = slots_where([&](uint16_t slot) { return !before.contains(slot); });
   world_.run_for(2 * SettledSlots::kWaitUs);
   fail(3);
-  EXPECT_GT(coordinated().size(), before.size());
-  for (const uint16_t slot : coordinated()) {
+  EXPECT_GT(led_slots().size(), before.size());
+  for (const uint16_t slot : led_slots()) {
     ASSERT_EQ(slots_.worth_waiting(slot), !before.contains(slot)) << slot;
   }
 }

@@ -1,5 +1,5 @@
 // The shards of one process on virtual time: stores, journals on a simulated disk, rows in a real
-// LMDB environment of their own, and their coordinators. Everything above is added by who uses it.
+// LMDB environment of their own, and their schedulers. Everything above is added by who uses it.
 #pragma once
 
 #include <cstdlib>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/runtime/random.h"
 #include "quorate/storage/store/journal_replayer.h"
 #include "quorate/storage/store/saved_slot.h"
@@ -37,7 +37,7 @@ class ShardRig {
     std::unique_ptr<sim::SimLoop> loop;
     std::unique_ptr<runtime::Random> random;
     std::unique_ptr<storage::ShardStore> store;
-    std::unique_ptr<ShardCoordinator> coordinator;
+    std::unique_ptr<ShardScheduler> scheduler;
   };
 
   explicit ShardRig(ShardRigOptions options = {})
@@ -91,9 +91,9 @@ class ShardRig {
       EXPECT_TRUE(
           storage::JournalReplayer(*shards[of.slot % options_.shards].store).restore_slot(of));
     }
-    std::vector<ShardCoordinator*> all;
-    for (Shard& shard : shards) all.push_back(shard.coordinator.get());
-    for (Shard& shard : shards) shard.coordinator->connect(all);
+    std::vector<ShardScheduler*> all;
+    for (Shard& shard : shards) all.push_back(shard.scheduler.get());
+    for (Shard& shard : shards) shard.scheduler->connect(all);
   }
 
   bool run_until(const std::function<bool()>& done) {
@@ -149,11 +149,11 @@ class ShardRig {
                                    *cold_reader, checkpoint_thread, actors},
         storage::ShardStore::Shape{index, options_.shards, 16, actor_, kHashSeed}, options_.store);
     shard.store->set_keeps_tombstones(options_.replicated);
-    shard.coordinator = std::make_unique<ShardCoordinator>(*shard.loop, *shard.store, actors);
-    ShardCoordinator& coordinator = *shard.coordinator;
-    coordinator.set_syncs_always(options_.policy == storage::SyncPolicy::always);
-    shard.loop->set_turn_end([&coordinator] { (void)coordinator.end_turn(); });
-    shard.store->syncs().on_synced([&coordinator] { coordinator.release_waiters(); });
+    shard.scheduler = std::make_unique<ShardScheduler>(*shard.loop, *shard.store, actors);
+    ShardScheduler& scheduler = *shard.scheduler;
+    scheduler.set_syncs_always(options_.policy == storage::SyncPolicy::always);
+    shard.loop->set_turn_end([&scheduler] { (void)scheduler.end_turn(); });
+    shard.store->syncs().on_synced([&scheduler] { scheduler.release_waiters(); });
   }
 };
 

@@ -48,10 +48,10 @@ int test_one_input(const uint8_t* data, size_t size) {
   if (auto vote = wire::decode<Vote>(input)) {
     vote->voter = voters[1];
     const auto again = wire::decode<Vote>(wire::encode(*vote));
-    redis::require(again && again->standing == vote->standing && again->tail == vote->tail);
+    redis::require(again && again->hard_state == vote->hard_state && again->tail == vote->tail);
     const std::vector<Vote> votes{{voters[0], true, {}, false, {}}, *vote};
     const auto plan = plan_election(votes, {2, 3});
-    redis::require(!plan || !vote->standing.torn || !vote->has_tail || plan->adopted.empty());
+    redis::require(!plan || !vote->hard_state.torn || !vote->has_tail || plan->adopted.empty());
   }
   quorate::storage::IntentTable intents({.shards = 1, .databases = 16});
   if (intents.apply(input)) {

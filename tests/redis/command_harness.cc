@@ -90,7 +90,7 @@ void CommandHarness::start() {
   for (unsigned i = 0; i < rig_.shards.size(); ++i) {
     coordinator::ShardRig::Shard& shard = rig_.shards[i];
     assemblies_.push_back(std::make_unique<server::ShardAssembly>(
-        ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_, control_}, i,
+        ShardEngine::Parts{*shard.loop, *shard.random, *shard.scheduler, commands_, control_}, i,
         settings_));
     assemblies_.back()->set_cluster(cluster());
     all.push_back(&assemblies_.back()->engine());

@@ -1,5 +1,4 @@
-// Commands as a client sends them, answered by real engines, coordinators and stores on virtual
-// time.
+// Commands as a client sends them, answered by real engines, schedulers and stores on virtual time.
 //
 // run({"set", "k", "v"}) gives the reply's bytes. Further connections, to any shard, show order and
 // concurrency. Source of the expected replies: Redis 7.2.

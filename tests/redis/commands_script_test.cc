@@ -160,7 +160,7 @@ TEST_P(ScriptCommands, DrawNumbersOfTheirOwnOnEachShard) {
 TEST_P(ScriptCommands, WaitTogetherForAnOperationThatHasTheirKeys) {
   const std::string add = "return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])";
   const auto key = object::Key::of("{k}1", 0, harness_.engine().hash_seed());
-  auto& lock_table = harness_.engine(key.slot % GetParam()).coordinator().lock_table();
+  auto& lock_table = harness_.engine(key.slot % GetParam()).scheduler().lock_table();
   for (const bool all : {false, true}) {
     run({"DEL", "{k}1", "{k}2"});
     if (all) {

@@ -367,8 +367,8 @@ TEST_F(SessionTest, ClosingWhileCommandsAreSuspended) {
   EXPECT_TRUE(both == "*2\r\n" + bulk("1") + bulk("2") || both == "*2\r\n" + bulk("3") + bulk("4"))
       << both;
   harness_->settle();
-  EXPECT_TRUE(harness_->engine(0).coordinator().lock_table().idle());
-  EXPECT_TRUE(harness_->engine(1).coordinator().lock_table().idle());
+  EXPECT_TRUE(harness_->engine(0).scheduler().lock_table().idle());
+  EXPECT_TRUE(harness_->engine(1).scheduler().lock_table().idle());
 }
 
 TEST_F(SessionTest, ProtocolErrorsAreAnsweredAfterWhatCameBefore) {

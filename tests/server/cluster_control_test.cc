@@ -24,7 +24,7 @@ TEST_P(ClusterControlTest, ANodeBeginsAsAClusterOfOne) {
   const ClusterView& view = cluster_.view(1);
   EXPECT_TRUE(view.alone());
   EXPECT_EQ(view.quorum(), (cluster::Quorum{1, 1, 1}));
-  EXPECT_TRUE(view.self_coordinates(4711));
+  EXPECT_TRUE(view.self_leads(4711));
   EXPECT_EQ(view.member(0).host, "machine-1");
   EXPECT_EQ(view.member(0).address.port, 6379);
   EXPECT_TRUE(cluster_.node(1).files->exists("/data/members"));
@@ -320,7 +320,7 @@ TEST_P(ClusterControlTest, WhoDiesAndComesBackIsSeen) {
   EXPECT_EQ(&cluster_.view(1).ring(), ring) << "liveness never changes placement";
   const ClusterView& view = cluster_.view(1);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-    ASSERT_NE(view.member(view.coordinator(slot)).id, control_id(3));
+    ASSERT_NE(view.member(view.leader(slot)).id, control_id(3));
   }
   start({3});
   run_for_s(15);
@@ -349,7 +349,7 @@ TEST_P(ClusterControlTest, OthersLeadTheSlotsOfANodeThatStepsDown) {
     const cluster::ClusterView& view = cluster_.view(node);
     const auto stopping = view.find(control_id(2));
     for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-      ASSERT_NE(view.coordinator(slot), stopping) << node;
+      ASSERT_NE(view.leader(slot), stopping) << node;
     }
   }
 }
@@ -360,7 +360,7 @@ TEST_P(ClusterControlTest, ANodeThatStartsAgainCountsAtOnceAndLeadsWhenItHasCaug
     const cluster::ClusterView& view = cluster_.view(node);
     unsigned slots = 0;
     for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-      slots += view.coordinator(slot) == view.find(control_id(2)) ? 1 : 0;
+      slots += view.leader(slot) == view.find(control_id(2)) ? 1 : 0;
     }
     return slots;
   };

@@ -72,7 +72,7 @@ TEST(Behind, ANodeThatComesBackLeadsNothingUntilItHasCaughtUp) {
   cluster.world().run_for(5 * kSecond);
   ASSERT_EQ(cluster.run(0, {"SET", "removed", "v"}), redis::kOk);
   std::string tag;
-  for (int i = 0; cluster.coordinator_of(0, tag = "{" + key_of(i) + "}") != 2;) ++i;
+  for (int i = 0; cluster.leader_of(0, tag = "{" + key_of(i) + "}") != 2;) ++i;
   cluster.crash(2);
   cluster.world().run_for(kSecond);
   for (int i = 0; i < kKeys; ++i) {
@@ -90,7 +90,7 @@ TEST(Behind, ANodeThatComesBackLeadsNothingUntilItHasCaughtUp) {
   const auto& returned = *cluster.node(2).shards()[0].cluster;
   ASSERT_TRUE(returned.catch_up().behind());
   for (const unsigned node : {0U, 1U, 2U}) {
-    EXPECT_NE(cluster.coordinator_of(node, tag), 2U) << node;
+    EXPECT_NE(cluster.leader_of(node, tag), 2U) << node;
     EXPECT_EQ(cluster.run(node, {"DBSIZE"}), redis::integer(kKeys)) << node;
     EXPECT_EQ(cluster.run(node, {"GET", "removed"}), redis::kNull) << node;
   }
@@ -99,7 +99,7 @@ TEST(Behind, ANodeThatComesBackLeadsNothingUntilItHasCaughtUp) {
   ASSERT_TRUE(returned.catch_up().behind());
   cluster.world().run_for(30 * kSecond);
   for (const unsigned node : {0U, 1U, 2U}) {
-    EXPECT_EQ(cluster.coordinator_of(node, tag), 2U) << node;
+    EXPECT_EQ(cluster.leader_of(node, tag), 2U) << node;
     EXPECT_EQ(cluster.run(node, {"DBSIZE"}), redis::integer(kKeys + 1)) << node;
   }
 }

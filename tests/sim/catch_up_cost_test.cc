@@ -47,7 +47,7 @@ class CatchUpRig {
     cluster_.world().run_for(3 * kSecond);
     for (const unsigned node : {0U, 1U}) {
       int key = 0;
-      while (cluster_.coordinator_of(node, "full" + std::to_string(key)) != node) ++key;
+      while (cluster_.leader_of(node, "full" + std::to_string(key)) != node) ++key;
       const std::string name = "full" + std::to_string(key);
       for (int i = 0; i < 8; ++i) {
         ASSERT_EQ(cluster_.run(node, {"SET", name, std::string(10'000, 'f')}), redis::kOk);

@@ -23,7 +23,7 @@ class ClusterClientLimits : public testing::Test {
   void SetUp() override {
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(3 * kSecond);
-    owner_ = cluster_.coordinator_of(0, "key");
+    owner_ = cluster_.leader_of(0, "key");
     other_ = (owner_ + 1) % 3;
   }
   redis::ShardEngine& engine(unsigned node) { return *cluster_.node(node).shards()[0].engine; }
@@ -34,7 +34,7 @@ class ClusterClientLimits : public testing::Test {
     for (unsigned node = 0; node < 3; ++node)
       cluster_.node(node).shards()[0].assembly->apply(settings);
   }
-  // Sends the requests through another node and crashes the coordinator when it has run `command`.
+  // Sends the requests through another node and crashes the leader when it has run `command`.
   // Returns the replies.
   std::string crash_during(std::string_view command, const std::vector<redis::Words>& requests) {
     const auto wire = cluster_.connect(other_);
@@ -57,7 +57,7 @@ class ClusterClientLimits : public testing::Test {
   unsigned owner_ = 0, other_ = 0;
 };
 
-TEST_F(ClusterClientLimits, AReadIsSentToTheNextCoordinatorButAScriptIsNot) {
+TEST_F(ClusterClientLimits, AReadIsSentToTheNextLeaderButAScriptIsNot) {
   const std::string replies =
       crash_during("scard", {{"SCARD", "key"}, {"EVAL_RO", "return 1", "1", "{key}2"}});
   EXPECT_THAT(replies, testing::StartsWith(redis::integer(0) + "-UNCERTAIN "));

@@ -80,7 +80,7 @@ TEST_F(ClosingGroups, DiscardTheTailOfAVoterThatMissesTheirEnd) {
   SimClient client(cluster, node);
   ASSERT_THAT(client.pipeline(for_all_keys("SET", {"old"})), testing::Each(redis::kOk));
   std::vector<Words> stale = for_all_keys("SET", {"stale"});
-  std::erase_if(stale, [&](const Words& set) { return cluster.coordinator_of(0, set[1]) != node; });
+  std::erase_if(stale, [&](const Words& set) { return cluster.leader_of(0, set[1]) != node; });
   SimClient(cluster, 2).send({{"CONFIG", "SET", "replicas", "1"}});
   const coordinator::SlotTransfer& transfer = cluster.node(node).shards()[0].cluster->transfer();
   ASSERT_TRUE(cluster.world().run_until(
@@ -103,18 +103,18 @@ TEST_F(ClosingGroups, DiscardTheTailOfAVoterThatMissesTheirEnd) {
 TEST_F(ClosingGroups, GiveTheReceiptOfARequestWhoseResponseWasLost) {
   SimCluster cluster(1, 3);
   start(cluster);
-  const unsigned coordinator = cluster.coordinator_of(0, "a"), node = (coordinator + 1) % 3;
+  const unsigned leader = cluster.leader_of(0, "a"), node = (leader + 1) % 3;
   SimClient client(cluster, node);
   ASSERT_EQ(client.run({"INCR", "a"}), redis::integer(1));
-  cluster.block(coordinator, node);
+  cluster.block(leader, node);
   client.send({{"INCR", "a"}});
   cluster.world().run_for(50 * kMs);
   cluster.pause(node, 4 * kSecond);
-  cluster.cut(coordinator, node);
+  cluster.cut(leader, node);
   cluster.heal();
-  cluster.change_coordinators(coordinator, cluster::Coordinators::spread);
+  cluster.change_coordinators(leader, cluster::Coordinators::spread);
   cluster.world().run_for(4 * kSecond - 100 * kMs);
-  ASSERT_EQ(cluster.node(coordinator).view()->coordinators(), cluster::Coordinators::spread);
+  ASSERT_EQ(cluster.node(leader).view()->coordinators(), cluster::Coordinators::spread);
   EXPECT_THAT(client.replies(), testing::ElementsAre(redis::integer(2)));
   EXPECT_EQ(client.run({"GET", "a"}), redis::bulk("2"));
 }

@@ -137,13 +137,13 @@ TEST_P(ClusterKeyspace, RandomkeyComesFromEveryNode) {
   ASSERT_NO_FATAL_FAILURE(start());
   ASSERT_NO_FATAL_FAILURE(set_keys(30));
   std::map<unsigned, int> picked, there;
-  for (const std::string& name : names_) ++there[cluster_.coordinator_of(0, name)];
+  for (const std::string& name : names_) ++there[cluster_.leader_of(0, name)];
   constexpr int kPicks = 600;
   for (int i = 0; i < kPicks; ++i) {
     const std::vector<std::string> key = bulks(run(0, {"RANDOMKEY"}));
     ASSERT_EQ(key.size(), 1U);
     ASSERT_TRUE(names_.contains(key[0])) << key[0];
-    ++picked[cluster_.coordinator_of(0, key[0])];
+    ++picked[cluster_.leader_of(0, key[0])];
   }
   for (const auto& [node, keys] : there) EXPECT_NEAR(picked[node], kPicks * keys / 30, 75) << node;
 }
@@ -159,8 +159,8 @@ TEST_P(ClusterKeyspace, ScanOfAnEmptyClusterIsShort) {
   EXPECT_EQ(run(0, {"SCAN", "18446744073709551615"}), "*2\r\n$1\r\n0\r\n*0\r\n");
 }
 
-// Keys that are there throughout are met, whoever coordinates their slots meanwhile.
-TEST_P(ClusterKeyspace, ScanMeetsEveryKeyWhileCoordinatorsChange) {
+// Keys that are there throughout are met, whoever leads their slots meanwhile.
+TEST_P(ClusterKeyspace, ScanMeetsEveryKeyWhileLeadersChange) {
   ASSERT_NO_FATAL_FAILURE(start());
   ASSERT_NO_FATAL_FAILURE(set_keys(300));
   std::set<std::string> met;
@@ -175,7 +175,7 @@ TEST_P(ClusterKeyspace, ScanMeetsEveryKeyWhileCoordinatorsChange) {
       down = pages / 8 % cluster_.size();
       cluster_.crash(down);
     }
-    // Others come; some of them as their coordinator crashes.
+    // Others come; some of them as their leader crashes.
     (void)run(up(pages), {"SET", "other-" + std::to_string(pages), "v"});
     const std::string reply = run(up(pages), {"SCAN", cursor});
     std::vector<std::string> words = bulks(reply);
@@ -202,15 +202,15 @@ TEST_P(ClusterKeyspace, AnotherNodeGoesOnWithinASlotAndAHash) {
   }
   ASSERT_EQ(run(0, fields), integer(600));
   for (const Words& command : {Words{"SCAN"}, Words{"HSCAN", "{t}"}}) {
-    const unsigned coordinator = cluster_.coordinator_of(up(0), "{t}");
+    const unsigned leader = cluster_.leader_of(up(0), "{t}");
     std::set<std::string> met;
     std::string cursor = "0";
     int pages = 0;
     do {
-      if (++pages == 4) cluster_.crash(coordinator);
+      if (++pages == 4) cluster_.crash(leader);
       Words page = command;
       page.insert(page.end(), {cursor, "COUNT", "10"});
-      const std::string reply = run(up(coordinator + 1), page);
+      const std::string reply = run(up(leader + 1), page);
       ASSERT_THAT(reply, StartsWith("*2"));
       const std::vector<std::string> words = bulks(reply);
       cursor = words[0];
@@ -219,7 +219,7 @@ TEST_P(ClusterKeyspace, AnotherNodeGoesOnWithinASlotAndAHash) {
     EXPECT_GT(pages, 10);
     met.erase("v");
     EXPECT_EQ(met, command.size() == 1 ? keys : names);
-    ASSERT_NO_FATAL_FAILURE(cluster_.start(coordinator));
+    ASSERT_NO_FATAL_FAILURE(cluster_.start(leader));
     cluster_.world().run_for(5 * kSecond);
   }
 }
@@ -339,7 +339,7 @@ TEST(ClusterFlush, IsSeenThroughAReplicaThatHasNotHeardOfIt) {
   // What is changed there starts from nothing.
   cluster.part({0}, {1, 2});
   for (const std::string& name : unread) {
-    if (cluster.coordinator_of(2, name) != 2) continue;
+    if (cluster.leader_of(2, name) != 2) continue;
     EXPECT_EQ(cluster.run(2, {"INCR", name}), integer(1)) << name;
     ++again;
   }

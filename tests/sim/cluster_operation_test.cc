@@ -19,10 +19,10 @@ class ClusterOperations : public testing::Test {
   void SetUp() override {
     cluster_.start();
     cluster_.world().run_for(5'000'000);
-    // Coordinated by three nodes, which is what the tests are about.
+    // Led by three nodes, which is what the tests are about.
     for (unsigned node = 0; node < 3; ++node) {
       int i = 0;
-      while (cluster_.coordinator_of(0, key_of(i)) != node) ++i;
+      while (cluster_.leader_of(0, key_of(i)) != node) ++i;
       keys_[node] = key_of(i);
     }
   }
@@ -52,8 +52,8 @@ TEST_F(ClusterOperations, MoveElementsBetweenNodes) {
   }
 }
 
-// Who coordinates what is agreed upon in the first second. A script that has changed nothing yet
-// waits for that, whichever keys it uses.
+// Who leads what is agreed upon in the first second. A script that has changed nothing yet waits
+// for that, whichever keys it uses.
 TEST(ClusterBeginnings, ScriptsAreNotRefused) {
   for (uint64_t seed = 1; seed <= 6; ++seed) {
     SimCluster cluster(seed, 3);

@@ -9,7 +9,7 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "redis/reply_text.h"
-#include "sim/rival_coordinators.h"
+#include "sim/rival_leaders.h"
 #include "simulator/seeds.h"
 #include "simulator/sim_cluster.h"
 
@@ -64,9 +64,9 @@ TEST(Cluster, AnswersAsOneThroughEveryNode) {
       ASSERT_EQ(cluster.run(node, {"GET", key_of(i)}), bulk("v" + std::to_string(i)));
     }
   }
-  std::set<unsigned> coordinators;
-  for (int i = 0; i < 60; ++i) coordinators.insert(cluster.coordinator_of(0, key_of(i)));
-  EXPECT_EQ(coordinators.size(), 3U);
+  std::set<unsigned> leaders;
+  for (int i = 0; i < 60; ++i) leaders.insert(cluster.leader_of(0, key_of(i)));
+  EXPECT_EQ(leaders.size(), 3U);
   for (int i = 0; i < 30; ++i) {
     ASSERT_EQ(cluster.run(i % 3, {"INCR", "counter"}), integer(i + 1));
   }
@@ -81,7 +81,7 @@ TEST(Cluster, AnswersAsOneThroughEveryNode) {
   EXPECT_EQ(cluster.run(1, {"EXISTS", "key-2"}), integer(0));
 }
 
-TEST(Cluster, CommandsOverSeveralKeysReachEveryCoordinator) {
+TEST(Cluster, CommandsOverSeveralKeysReachEveryLeader) {
   SimCluster cluster(2, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   redis::Words mset{"MSET"}, mget{"MGET"}, del{"DEL"};
@@ -125,7 +125,7 @@ TEST(Cluster, PipelinesKeepTheOrderOfEachKey) {
   EXPECT_EQ(wire->to_client, replies);
 }
 
-// A read goes to a replica that is at hand, what changes the key to its coordinator.
+// A read goes to a replica that is at hand, what changes the key to its leader.
 TEST(Cluster, AReadDoesNotSeeWhatFollowsItInItsPipeline) {
   SimCluster cluster(8, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
@@ -147,8 +147,8 @@ TEST(Cluster, AReadDoesNotSeeWhatFollowsItInItsPipeline) {
   }
 }
 
-// A pipeline through one node, whose keys are coordinated everywhere; more than one turn is on its
-// way at any time.
+// A pipeline through one node, whose keys are led everywhere; more than one turn is on its way at
+// any time.
 TEST(Cluster, RepliesOfOtherNodesKeepTheirOrder) {
   SimCluster cluster(18, 3, {}, {.delay = {100, 2'000}});
   ASSERT_NO_FATAL_FAILURE(cluster.start());
@@ -259,11 +259,11 @@ TEST(Cluster, AKeyExpiresByOneChangeWhoeverLooks) {
 }
 
 // Its clock decides, not that of a node that is ahead.
-TEST(Cluster, TheCoordinatorSaysWhenAKeyExpires) {
+TEST(Cluster, TheLeaderSaysWhenAKeyExpires) {
   SimCluster cluster(9, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   ASSERT_EQ(cluster.run(0, {"SET", "k", "v", "PX", "5000"}), kOk);
-  const unsigned first = cluster.coordinator_of(0, "k"), other = (first + 1) % 3;
+  const unsigned first = cluster.leader_of(0, "k"), other = (first + 1) % 3;
   cluster.world().set_wall_offset_ms(cluster.node(other).number(), 60'000);
   cluster.world().run_for(2'000'000);
   for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster.run(node, {"GET", "k"}), bulk("v"));
@@ -272,12 +272,12 @@ TEST(Cluster, TheCoordinatorSaysWhenAKeyExpires) {
   for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster.run(node, {"GET", "k"}), bulk("v"));
 }
 
-TEST(Cluster, WhoCoordinatesNextExpiresWhatTheFirstDidNot) {
+TEST(Cluster, WhoLeadsNextExpiresWhatTheFirstDidNot) {
   SimCluster cluster(10, 3);
   cluster.options().policy = storage::SyncPolicy::always;
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   ASSERT_EQ(cluster.run(0, {"SET", "k", "v", "PX", "3000"}), kOk);
-  const unsigned first = cluster.coordinator_of(0, "k");
+  const unsigned first = cluster.leader_of(0, "k");
   cluster.world().run_for(100'000);
   cluster.crash(first);
   cluster.world().run_for(6'000'000);
@@ -326,7 +326,7 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
     cluster.options().replicator.catch_up_us = 3'600'000'000;
     ASSERT_NO_FATAL_FAILURE(cluster.start());
     std::string key = "k";  // Elections would repair a key of the absent or the flushing node.
-    while (cluster.coordinator_of(0, key) != (away + 2) % 3) key += "k";
+    while (cluster.leader_of(0, key) != (away + 2) % 3) key += "k";
     ASSERT_EQ(cluster.run(0, {"SET", key, "v"}), kOk);
     cluster.world().run_for(1'000'000);
     cluster.part({away}, {(away + 1) % 3, (away + 2) % 3});
@@ -350,7 +350,7 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
 }
 
 // The third one promises the key to one of them, and counts for no other.
-TEST(Cluster, OneOfTwoCoordinatorsAtMostGetsItsCopies) {
+TEST(Cluster, OneOfTwoLeadersAtMostGetsItsCopies) {
   const auto [first, count] = Seeds::from_environment(5);
   unsigned keys = 0, by_one = 0;
   for (uint64_t seed = first; seed < first + count; ++seed) {
@@ -363,7 +363,7 @@ TEST(Cluster, OneOfTwoCoordinatorsAtMostGetsItsCopies) {
   EXPECT_GE(by_one, keys / 2);  // neither only if both are overtaken on the way
 }
 
-TEST(Cluster, OneOfTwoCoordinatorsAtMostGetsTheCopyOfTheNodeThatAsks) {
+TEST(Cluster, OneOfTwoLeadersAtMostGetsTheCopyOfTheNodeThatAsks) {
   const auto [first, count] = Seeds::from_environment(5);
   unsigned keys = 0;
   for (uint64_t seed = first; seed < first + count; ++seed) {
@@ -404,7 +404,7 @@ TEST(Cluster, ChangesNeedNoReadWhereSlotsAreSettled) {
   EXPECT_EQ(checks(cluster), before);
   // Nor do reads on the node that leads the key, of any type.
   cluster.world().run_for(1'000'000);
-  const unsigned leader = cluster.coordinator_of(0, "key1");
+  const unsigned leader = cluster.leader_of(0, "key1");
   ASSERT_EQ(cluster.run(leader, {"GET", "key1"}), "$3\r\nxxx\r\n");
   ASSERT_EQ(cluster.run(leader, {"HGET", "hash{key1}", "field"}), redis::kNull);
   EXPECT_EQ(checks(cluster), before);
@@ -444,7 +444,7 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
   }
   cluster.world().run_for(1'000'000);
   for (unsigned i = 0; i < 60; ++i) {
-    const unsigned leader = cluster.coordinator_of(0, key_of(static_cast<int>(i)));
+    const unsigned leader = cluster.leader_of(0, key_of(static_cast<int>(i)));
     ASSERT_EQ(cluster.run((leader + 1) % 3, {"GET", key_of(static_cast<int>(i))}), bulk("v"));
   }
   cluster.world().run_for(1'000'000);
@@ -460,7 +460,7 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
     all.add(stats);
   }
   EXPECT_EQ(all.peers.size(), 3U);
-  EXPECT_EQ(all.coordinated_slots, object::kSlots);
+  EXPECT_EQ(all.led_slots, object::kSlots);
   EXPECT_EQ(all.settled_slots, object::kSlots);
   EXPECT_EQ(all.changes_sent, 60U);
   EXPECT_EQ(all.changes_applied, 120U);
@@ -485,8 +485,8 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
             std::string::npos);
 }
 
-// The others have coordinated its keys meanwhile; it must know that before it does so again, also
-// if it only stood still and never noticed.
+// The others have led its keys meanwhile; it must know that before it does so again, also if it
+// only stood still and never noticed.
 TEST(Cluster, WhoComesBackReadsBeforeItWrites) {
   const auto [first, count] = Seeds::from_environment(20);
   for (uint64_t seed = first + 39; seed < first + 39 + count; ++seed) {
@@ -498,7 +498,7 @@ TEST(Cluster, WhoComesBackReadsBeforeItWrites) {
     ASSERT_NO_FATAL_FAILURE(cluster.start());
     cluster.world().run_for(10'000'000);
     ASSERT_TRUE(all_settled(cluster));
-    const unsigned away = cluster.coordinator_of(0, "lock");
+    const unsigned away = cluster.leader_of(0, "lock");
     const unsigned other = (away + 1) % 3;
     cluster.part({away}, {other, (away + 2) % 3});
     cluster.world().run_for(2'000'000);
@@ -507,7 +507,7 @@ TEST(Cluster, WhoComesBackReadsBeforeItWrites) {
       ASSERT_EQ(cluster.run(other, {"SET", "more{lock}", std::string(100, 'm')}), kOk);
     }
     cluster.heal();
-    for (unsigned tries = 0; cluster.coordinator_of(other, "lock") != away; ++tries) {
+    for (unsigned tries = 0; cluster.leader_of(other, "lock") != away; ++tries) {
       ASSERT_LT(tries, 1000U);
       cluster.world().run_for(10'000);
     }

@@ -259,14 +259,14 @@ TEST_F(RuleChangeFaults, ANodeThatHasMissedTheMoveUsesNoOldCopy) {
   EXPECT_EQ(run({"DBSIZE"}), integer(50));
 }
 
-TEST_F(RuleChangeFaults, ALargeListSurvivesTheCoordinatorOfItsNewSlot) {
+TEST_F(RuleChangeFaults, ALargeListSurvivesTheLeaderOfItsNewSlot) {
   SimClient producer = connect();
   for (int i = 0; i < 2000; ++i)
     producer.send({{"RPUSH", "app:q:list", fmt::format("{:2000}", i)}});
   producer.replies();
   const std::string before = run({"LRANGE", "app:q:list", "0", "-1"});
   begin_change("ADD");
-  const unsigned victim = cluster_.coordinator_of(0, "{app:q:}"), survivor = (victim + 1) % 5;
+  const unsigned victim = cluster_.leader_of(0, "{app:q:}"), survivor = (victim + 1) % 5;
   redis::ShardEngine& engine = *cluster_.node(victim).shards()[0].engine;
   const auto has_a_part = [&] {
     return engine.store().find(engine.placement().new_copy("app:q:list")) != nullptr;
@@ -281,9 +281,9 @@ TEST_F(RuleChangeFaults, ALargeListSurvivesTheCoordinatorOfItsNewSlot) {
 TEST_F(RuleChangeFaults, KeysAreCountedOnceAfterTheirMoverHasCrashed) {
   add_jobs(100);
   begin_change("ADD");
-  const unsigned mover = cluster_.coordinator_of(0, "{06S}"), survivor = (mover + 1) % 5;
+  const unsigned mover = cluster_.leader_of(0, "{06S}"), survivor = (mover + 1) % 5;
   ASSERT_EQ(object::Key::of("{06S}", 0, 0).slot, 0);
-  auto& engine = *cluster_.node(cluster_.coordinator_of(0, "{app:q:}")).shards()[0].engine;
+  auto& engine = *cluster_.node(cluster_.leader_of(0, "{app:q:}")).shards()[0].engine;
   const uint16_t slot = engine.placement().new_copy(job(1)).slot;
   ASSERT_TRUE(
       cluster_.world().run_until([&] { return engine.store().core().count_keys(slot) != 0; },

@@ -83,7 +83,7 @@ TEST_F(Congestion, WhoTakesNothingFallsBehindAndTheOthersGoOn) {
       std::string key;
       do {
         key = "key-" + std::to_string(next_++);
-      } while (cluster_.coordinator_of(0, key) == 2);
+      } while (cluster_.leader_of(0, key) == 2);
       requests += redis::encode_request({"SET", key, std::string(kValueBytes, 'v')});
     }
     wires_.push_back(cluster_.connect(static_cast<unsigned>(client) % 2));

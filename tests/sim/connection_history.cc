@@ -63,7 +63,7 @@ std::string ConnectionHistory::run() {
     }
   }
   if (options_.has_single_fault) {
-    inject_single_fault(cluster_.coordinator_of(0, "jobs"));
+    inject_single_fault(cluster_.leader_of(0, "jobs"));
   } else {
     inject_random_faults();
   }

@@ -50,7 +50,7 @@ TEST_F(ConnectionHistories, AdvanceWhileAnOverdueTurnWaitsForALeaseHolder) {
   EXPECT_EQ(ConnectionHistory(9'100'541, {.nodes = 5}).run(), "");
 }
 
-TEST_F(ConnectionHistories, HoldWhileANodeTakesTheCoordinatorForDead) {
+TEST_F(ConnectionHistories, HoldWhileANodeTakesTheLeaderForDead) {
   EXPECT_EQ(ConnectionHistory(9'301'688, {.shards = 2}).run(), "");
 }
 
@@ -100,7 +100,7 @@ TEST_F(JoiningNodes, CloseSubscribersThatHaveMissedAMessage) {
   EXPECT_TRUE(subscriber.is_closed());
 }
 
-// Node 0 coordinates at first, and node 1 takes over from it.
+// Node 0 leads at first, and node 1 takes over from it.
 class Connections : public ClusterSetupFixture {
  protected:
   void SetUp() override {
@@ -235,15 +235,15 @@ TEST(ForwardedWrite, GetsItsReplyIfTheCandidateCrashes) {
   SimCluster cluster{9, 3, {}, {.delay = {100, 500}}};
   cluster.start();
   SimWorld& world = cluster.world();
-  const unsigned candidate = cluster.coordinator_of(0, "count"), voter = (candidate + 1) % 3;
+  const unsigned candidate = cluster.leader_of(0, "count"), voter = (candidate + 1) % 3;
   ASSERT_EQ(cluster.run(voter, {"SET", "count", "0"}), kOk);
   cluster.crash(candidate);
   world.run_for(3 * kSecond);
   cluster.start(candidate);
   const uint16_t slot = cluster.slot_of("count");
   const auto is_electing = [slot](const auto& group) {
-    const storage::Standing& standing = group.second.standing();
-    return group.second.group().slots.contains(slot) && standing.promised != standing.installed;
+    const storage::HardState& hard_state = group.second.hard_state();
+    return group.second.group().slots.contains(slot) && hard_state.promised != hard_state.installed;
   };
   const auto& groups = cluster.node(voter).store_of(slot).elections().groups();
   ASSERT_TRUE(world.run_until([&] { return std::ranges::any_of(groups, is_electing); },
@@ -269,7 +269,7 @@ TEST(ContendedTransactions, WaitForTheirKeyOnASlowLink) {
   EXPECT_EQ(cluster.run(0, {"GET", "jobs"}), bulk("80"));
 }
 
-TEST_F(Connections, NoticeAWatchedKeyThatTheNextCoordinatorHasNeverSeen) {
+TEST_F(Connections, NoticeAWatchedKeyThatTheNextLeaderHasNeverSeen) {
   SimClient changed(cluster_, 2), unchanged(cluster_, 2);
   SimClient(cluster_, 0).pipeline({{"SET", "{k}gone", "v"}, {"DEL", "{k}gone"}});
   changed.run({"WATCH", "{k}brief"});

@@ -30,7 +30,7 @@ class CopiedValues : public testing::Test {
     cluster_.crash(kCopier);
     cluster_.world().run_for(5 * kSecondUs);
   }
-  // A restart empties the send queue of a coordinator, so the keys must be pulled.
+  // A restart empties the send queue of a leader, so the keys must be pulled.
   void start_copier() {
     for (unsigned node = 0; node < kCopier; ++node) {
       cluster_.crash(node);
@@ -120,7 +120,7 @@ TEST_F(CopiedValues, AreCompressedOrMadeTerse) {
   EXPECT_EQ(cluster_.node(kCopier).find("tags:{0}1")->memory_bytes(), 48U);
 }
 
-TEST_F(CopiedValues, AreCompressedByAFollowerAsSoonAsByTheCoordinator) {
+TEST_F(CopiedValues, AreCompressedByAFollowerAsSoonAsByTheLeader) {
   start({.on = true, .automatic = true}, 4 << 20);
   write_strings(40, 100, 3);
   for (unsigned i = 0; i < 2000; ++i) {

@@ -197,7 +197,7 @@ TEST_F(Damage, AFullDiskRefusesNoPartOfATransaction) {
   }
 }
 
-// Whether the damaged node coordinates the slot or not.
+// Whether the damaged node leads the slot or not.
 TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
   SimCluster cluster(1, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
@@ -210,8 +210,8 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
   ASSERT_EQ(cluster.run(0, {"DEL", name(0)}), redis::integer(1));
   const std::string unread = name(1);
   int appended = 0;
-  const unsigned coordinator = cluster.coordinator_of(0, unread);
-  for (const unsigned damaged : {coordinator, (coordinator + 1) % 3}) {
+  const unsigned leader = cluster.leader_of(0, unread);
+  for (const unsigned damaged : {leader, (leader + 1) % 3}) {
     cluster.node(damaged).shards()[0].store->checkpoint([] {});
     cluster.world().run_for(5 * kSecond);
     cluster.crash(damaged);
@@ -275,7 +275,7 @@ TEST(DamageInACluster, LeavesTheOnlyCopyAlone) {
   cluster.world().run_for(3 * kSecond);
   ASSERT_EQ(cluster.run(0, {"SET", "{slot}unread", "v"}), redis::kOk);
   ASSERT_EQ(cluster.run(0, {"SET", "{slot}other", "v"}), redis::kOk);
-  const unsigned holder = cluster.coordinator_of(0, "{slot}other");
+  const unsigned holder = cluster.leader_of(0, "{slot}other");
   cluster.node(holder).shards()[0].store->checkpoint([] {});
   cluster.world().run_for(5 * kSecond);
   cluster.crash(holder);
@@ -341,7 +341,7 @@ TEST_F(SilentDamage, IsMendedByTheNextRead) {
       ASSERT_NO_FATAL_FAILURE(start(3));
       ASSERT_EQ(cluster_->run(0, {"SET", name, "old"}), redis::kOk);
       ASSERT_EQ(cluster_->run(0, {"SET", "{slot}other", "v"}), redis::kOk);
-      const unsigned damaged = (cluster_->coordinator_of(0, name) + after) % 3;
+      const unsigned damaged = (cluster_->leader_of(0, name) + after) % 3;
       checkpoint(damaged);
       const std::string old = read_row(damaged, name);
       ASSERT_EQ(cluster_->run(0, {"SET", name, "new"}), redis::kOk);
@@ -387,7 +387,7 @@ TEST_F(SilentDamage, TakesNoElementFromACollection) {
     ASSERT_NO_FATAL_FAILURE(start(3));
     ASSERT_EQ(cluster_->run(0, {"HSET", name, "a", "1", "b", "2"}), redis::integer(2));
     ASSERT_EQ(cluster_->run(0, {"SET", "{slot}other", "v"}), redis::kOk);
-    const unsigned damaged = (cluster_->coordinator_of(0, name) + after) % 3;
+    const unsigned damaged = (cluster_->leader_of(0, name) + after) % 3;
     checkpoint(damaged);
     ASSERT_NO_FATAL_FAILURE(change_row(damaged, name, std::nullopt));
     ASSERT_EQ(cluster_->run(0, {"HSET", name, "c", "3"}), redis::integer(1));
@@ -429,7 +429,7 @@ TEST_F(SilentDamage, IsNotSeenWhereThereIsNone) {
   EXPECT_TRUE(found.contains(says("slots", 1) + says("keys", 3) + says("differing", 0))) << found;
 }
 
-// Nobody asks for the key. The coordinator of a slot finds what is wrong there, too.
+// Nobody asks for the key. The leader of a slot finds what is wrong there, too.
 TEST_F(SilentDamage, IsFoundByComparison) {
   const std::string name = "{slot}key";
   for (const unsigned nodes : {2U, 3U}) {
@@ -439,7 +439,7 @@ TEST_F(SilentDamage, IsFoundByComparison) {
         ASSERT_NO_FATAL_FAILURE(start(nodes));
         ASSERT_EQ(cluster_->run(0, {"SET", name, "old"}), redis::kOk);
         ASSERT_EQ(cluster_->run(0, {"SET", "{slot}other", "v"}), redis::kOk);
-        const unsigned damaged = (cluster_->coordinator_of(0, name) + after) % nodes;
+        const unsigned damaged = (cluster_->leader_of(0, name) + after) % nodes;
         checkpoint(damaged);
         const std::string old = read_row(damaged, name);
         ASSERT_EQ(cluster_->run(0, {"SET", name, "new"}), redis::kOk);

@@ -1,4 +1,4 @@
-// Writes of the coordinator's own clients, and the batches in which the third replica gets them.
+// Writes of the leader's own clients, and the batches in which the third replica gets them.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -15,9 +15,9 @@ class DirectWrites : public testing::Test {
     cluster_.set_up({.coordinators = cluster::Coordinators::single});
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(3 * kSecond);
-    coordinator_ = cluster_.coordinator_of(0, "count");
-    quick_ = (coordinator_ + 1) % 3;
-    slow_ = (coordinator_ + 2) % 3;
+    leader_ = cluster_.leader_of(0, "count");
+    quick_ = (leader_ + 1) % 3;
+    slow_ = (leader_ + 2) % 3;
     cluster_.set_delay(quick_, {50, 51});
     cluster_.set_delay(slow_, {150, 151});
   }
@@ -31,14 +31,14 @@ class DirectWrites : public testing::Test {
   }
 
   SimCluster cluster_{43, 3};
-  unsigned coordinator_ = 0, quick_ = 0, slow_ = 0;
+  unsigned leader_ = 0, quick_ = 0, slow_ = 0;
   int count_ = 0;
 };
 
 TEST_F(DirectWrites, HoldBackLaterRepliesAndFailWithoutAQuorum) {
-  SimClient client(cluster_, coordinator_), reader(cluster_, coordinator_);
+  SimClient client(cluster_, leader_), reader(cluster_, leader_);
   increment(client, 1);
-  for (const unsigned replica : {quick_, slow_}) cluster_.block(coordinator_, replica);
+  for (const unsigned replica : {quick_, slow_}) cluster_.block(leader_, replica);
   client.send({{"INCR", "count"}, {"PING"}, {"SET", "other", "v"}});
   cluster_.world().run_for(5 * kMs);
   reader.send({{"GET", "count"}});
@@ -50,29 +50,29 @@ TEST_F(DirectWrites, HoldBackLaterRepliesAndFailWithoutAQuorum) {
 }
 
 TEST_F(DirectWrites, DoNotFailTheReadsOfOtherClientsIfTheyAreDiscarded) {
-  SimClient writer(cluster_, coordinator_), reader(cluster_, coordinator_);
+  SimClient writer(cluster_, leader_), reader(cluster_, leader_);
   ASSERT_EQ(writer.run({"HSET", "hash", "field", "committed"}), redis::integer(1));
-  for (const unsigned replica : {quick_, slow_}) cluster_.block(coordinator_, replica);
+  for (const unsigned replica : {quick_, slow_}) cluster_.block(leader_, replica);
   writer.send({{"HSET", "hash", "field", "discarded"}});
   cluster_.world().run_for(5 * kMs);
   reader.send({{"HGET", "hash", "field"}, {"HLEN", "hash"}});
   cluster_.world().run_for(5 * kMs);
-  cluster_.pause(coordinator_, 2 * kSecond);
+  cluster_.pause(leader_, 2 * kSecond);
   cluster_.world().run_for(1900 * kMs);
   cluster_.heal();
   EXPECT_THAT(reader.replies(), testing::ElementsAre(redis::bulk("committed"), redis::integer(1)));
 }
 
 TEST_F(DirectWrites, GoToTheThirdReplicaAtOnceWhenTheSecondIsLate) {
-  SimClient client(cluster_, coordinator_);
+  SimClient client(cluster_, leader_);
   const uint64_t usual_us = increment(client, 500);
-  cluster_.block(coordinator_, quick_);
+  cluster_.block(leader_, quick_);
   EXPECT_LT(increment(client, 1), usual_us + 4 * kMs);
   EXPECT_LT(increment(client, 20), usual_us + kMs / 2);
 }
 
 TEST_F(DirectWrites, GoToTheThirdReplicaAtOnceForWait) {
-  SimClient client(cluster_, coordinator_);
+  SimClient client(cluster_, leader_);
   const uint64_t usual_us = increment(client, 500), began_us = cluster_.world().now_us();
   for (int i = 0; i < 20; ++i) {
     increment(client, 1);
@@ -86,13 +86,13 @@ TEST_F(DirectWrites, KeepACounterAndItsExpiryAcrossFailoversAndRestarts) {
   increment(client, 2);
   ASSERT_EQ(client.run({"EXPIREAT", "count", "9999999999"}), redis::integer(1));
   increment(client, 2);
-  cluster_.crash(coordinator_);
+  cluster_.crash(leader_);
   cluster_.world().run_for(5 * kSecond);
   increment(client, 2);
-  cluster_.start(coordinator_);
+  cluster_.start(leader_);
   cluster_.world().run_for(10 * kSecond);
   increment(client, 2);
-  EXPECT_EQ(cluster_.run(coordinator_, {"GET", "count"}), redis::bulk("8"));
+  EXPECT_EQ(cluster_.run(leader_, {"GET", "count"}), redis::bulk("8"));
   EXPECT_EQ(client.run({"EXPIRETIME", "count"}), redis::integer(9'999'999'999));
 }
 

@@ -1,4 +1,4 @@
-// An election adopts or discards the last writes of a coordinator, whatever they have changed.
+// An election adopts or discards the last writes of a leader, whatever they have changed.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
@@ -9,8 +9,8 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
-#include "sim/coordinator_loss.h"
-#include "sim/deposed_coordinator.h"
+#include "sim/deposed_leader.h"
+#include "sim/leader_loss.h"
 #include "simulator/sim_client.h"
 #include "simulator/sim_dump.h"
 
@@ -26,7 +26,7 @@ using testing::HasSubstr;
 using testing::Not;
 using testing::StartsWith;
 
-// Node 0 has the highest priority and coordinates at first. Node 1 takes over from it.
+// Node 0 has the highest priority and leads at first. Node 1 takes over from it.
 class Election : public ClusterSetupFixture {
  protected:
   void start(std::vector<uint32_t> priorities = {3, 2, 1},
@@ -307,9 +307,9 @@ TEST_F(Election, SendsNoTurnBeforeItsSyncUnderAlways) {
   EXPECT_EQ(write_while_the_sync_hangs(1), "");
 }
 
-TEST_F(Election, ReplacesACoordinatorWhoseDiskHangs) {
-  EXPECT_EQ(hang_the_coordinators_disk(1), "");
-  EXPECT_EQ(hang_the_coordinators_disk(2), "");
+TEST_F(Election, ReplacesALeaderWhoseDiskHangs) {
+  EXPECT_EQ(hang_the_leaders_disk(1), "");
+  EXPECT_EQ(hang_the_leaders_disk(2), "");
 }
 
 TEST_F(Election, DiscardsAWriteWhileItsSuccessorIsDown) {
@@ -351,7 +351,7 @@ TEST_F(Election, DiscardsAWriteAfterAVoterOfThatElectionIsLost) {
 class ElectionAfterASplit : public Election {
  protected:
   std::string key_at(unsigned node, int first) {
-    while (cluster_.coordinator_of(0, key_of(first)) != node) ++first;
+    while (cluster_.leader_of(0, key_of(first)) != node) ++first;
     return key_of(first);
   }
   // Node 0 is cut off with a write of `first`, and its successor with one of `second`.
@@ -363,7 +363,7 @@ class ElectionAfterASplit : public Election {
     SimClient(cluster_, 0).send({{"SET", first, "stale"}});
     cluster_.change_coordinators(1, cluster::Coordinators::single);
     cluster_.world().run_for(4 * kSecond);
-    const unsigned deposed = cluster_.coordinator_of(1, second), witness = 3 - deposed;
+    const unsigned deposed = cluster_.leader_of(1, second), witness = 3 - deposed;
     write(deposed, {{"SET", second, "committed"}});
     cluster_.part({deposed}, {witness});
     SimClient(cluster_, deposed).send({{"MSET", second, "new", elsewhere, "new"}});
@@ -404,7 +404,7 @@ TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
 }
 
 TEST_F(Election, ShowsNoDiscardedKeyInKeysOrASearch) {
-  EXPECT_EQ(list_keys_at_a_deposed_coordinator(1), "");
+  EXPECT_EQ(list_keys_at_a_deposed_leader(1), "");
 }
 
 TEST_F(Election, AbortsATransactionThatHasReadInAnEarlierTerm) {
@@ -427,7 +427,7 @@ TEST_F(Election, LeavesADiscardedWriteOutOfADump) {
 }
 
 // The others may have elected a successor, and acknowledged writes, before the node suspects them.
-TEST_F(Election, RefusesADumpAtACoordinatorThatHasNotNoticedItsPartition) {
+TEST_F(Election, RefusesADumpAtALeaderThatHasNotNoticedItsPartition) {
   cluster_.set_up({MembershipKind::oracle, 2, cluster::Coordinators::single});
   cluster_.set_weights({3, 2, 1});
   cluster_.start();
@@ -449,7 +449,7 @@ TEST_F(Election, RefusesADumpAtACoordinatorThatHasNotNoticedItsPartition) {
 }
 
 // The node's connections survive the pause, and no write tells it that it has been replaced.
-TEST_F(Election, ElectsAPausedCoordinatorOfIdleGroupsAgainBeforeTheirNextWrite) {
+TEST_F(Election, ElectsAPausedLeaderOfIdleGroupsAgainBeforeTheirNextWrite) {
   start({1, 1, 1}, cluster::Coordinators::spread);
   cluster_.pause(0, 1600 * kMs);
   cluster_.world().run_for(8 * kSecond);
@@ -470,15 +470,15 @@ TEST_F(Election, HandsOverToAHigherPriorityOnlyAfterItsProbation) {
   crash_during({{"SET", "a", "1"}});
   restart(0);
   cluster_.world().run_for(20 * kSecond);
-  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), 1U);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.leader_of(node, "a"), 1U);
   cluster_.world().run_for(6 * kSecond);
-  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), 0U);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.leader_of(node, "a"), 0U);
   EXPECT_EQ(cluster_.run(2, {"INCR", "a"}), integer(1));
 }
 
 TEST_F(Election, IsNotRepeatedForANodeThatReturnsOrFlaps) {
   start({1, 1, 1});
-  const unsigned first = cluster_.coordinator_of(0, "a"), other = (first + 1) % 3;
+  const unsigned first = cluster_.leader_of(0, "a"), other = (first + 1) % 3;
   const auto term = [&] { return cluster_.node(other).shards()[0].cluster->stats().term; };
   cluster_.crash(first);
   cluster_.world().run_for(3 * kSecond);
@@ -499,7 +499,7 @@ TEST_F(Election, IsNotRepeatedForANodeThatReturnsOrFlaps) {
 
 TEST_F(Election, ReturnsNoGroupToANodeThatKeepsFailing) {
   start({1, 1, 1}, cluster::Coordinators::spread);
-  const unsigned first = cluster_.coordinator_of(0, "a"), other = (first + 1) % 3;
+  const unsigned first = cluster_.leader_of(0, "a"), other = (first + 1) % 3;
   const auto flap = [&] {
     cluster_.part({first}, {other, (first + 2) % 3});
     EXPECT_THAT(cluster_.run(other, {"INCR", "a"}), StartsWith(":"));
@@ -508,13 +508,13 @@ TEST_F(Election, ReturnsNoGroupToANodeThatKeepsFailing) {
     cluster_.world().run_for(6 * kSecond);
   };
   flap();
-  EXPECT_EQ(cluster_.coordinator_of(other, "a"), first);
+  EXPECT_EQ(cluster_.leader_of(other, "a"), first);
   for (int i = 0; i < 5; ++i) {
     flap();
-    for (unsigned node = 0; node < 3; ++node) EXPECT_NE(cluster_.coordinator_of(node, "a"), first);
+    for (unsigned node = 0; node < 3; ++node) EXPECT_NE(cluster_.leader_of(node, "a"), first);
   }
   cluster_.world().run_for(30 * kSecond);
-  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), first);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.leader_of(node, "a"), first);
   EXPECT_EQ(cluster_.run(first, {"INCR", "a"}), integer(7));
 }
 
@@ -551,7 +551,7 @@ TEST_F(Election, GetsAReceiptFromASuccessorWhoseTermHasEnded) {
   cluster.set_up({.membership = MembershipKind::gossip});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
-  const unsigned first = cluster.coordinator_of(0, "a");
+  const unsigned first = cluster.leader_of(0, "a");
   unsigned outsider = 0;
   const auto is_replica = [&](unsigned node) {
     const cluster::ClusterView& view = *cluster.node(node).view();
@@ -571,9 +571,9 @@ TEST_F(Election, GetsAReceiptFromASuccessorWhoseTermHasEnded) {
   cluster.cut(first, outsider);
   cluster.heal();
   ASSERT_EQ(cluster.run(writer, {"INCR", "a"}), integer(3));
-  ASSERT_NE(cluster.coordinator_of(writer, "a"), first);
+  ASSERT_NE(cluster.leader_of(writer, "a"), first);
   EXPECT_THAT(client.replies(), testing::ElementsAre(integer(2)));
-  EXPECT_EQ(cluster.coordinator_of(outsider, "a"), first);
+  EXPECT_EQ(cluster.leader_of(outsider, "a"), first);
   EXPECT_EQ(client.run({"GET", "a"}), bulk("3"));
 }
 
@@ -584,10 +584,10 @@ TEST_F(Election, DoesNotWaitForThePullFromAVoterThatIsPaused) {
     cluster.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
     cluster.start();
     cluster.world().run_for(delay_us);
-    const unsigned coordinator = cluster.coordinator_of(0, "a");
+    const unsigned leader = cluster.leader_of(0, "a");
     const uint64_t paused_us = cluster.world().now_us();
-    cluster.pause((coordinator + 1) % 3, 20 * kSecond);
-    EXPECT_EQ(cluster.run((coordinator + 2) % 3, {"INCR", "a"}), integer(1)) << delay_us;
+    cluster.pause((leader + 1) % 3, 20 * kSecond);
+    EXPECT_EQ(cluster.run((leader + 2) % 3, {"INCR", "a"}), integer(1)) << delay_us;
     EXPECT_LT(cluster.world().now_us() - paused_us, 3 * kSecond) << delay_us;
   }
 }

@@ -94,7 +94,7 @@ class ExpiryChanges : public ClusterSetupFixture {
     cluster_.set_up(setup);
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(5 * kSecond);
-    leader_ = cluster_.coordinator_of(0, "session");
+    leader_ = cluster_.leader_of(0, "session");
     ASSERT_EQ(cluster_.run(leader_, {"SET", "session", value_}), redis::kOk);
     cluster_.world().run_for(kSecond);
   }
@@ -216,7 +216,7 @@ TEST_F(ExpiryChanges, AreUndoneIfTheyDoNotCommit) {
   expect_everywhere(0);
 }
 
-// Followers lose power and forget bases, and coordinators change.
+// Followers lose power and forget bases, and leaders change.
 TEST(ExpiryHistories, LeaveAllReplicasEqual) {
   const Seeds seeds = Seeds::from_environment(4);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {

@@ -67,7 +67,7 @@ TEST(Expiry, IsNotUpToWhoWasAway) {
   SimCluster cluster(1, 3);
   cluster.start();
   cluster.world().run_for(3'000'000);
-  const unsigned away = cluster.coordinator_of(0, "session"), other = (away + 1) % 3;
+  const unsigned away = cluster.leader_of(0, "session"), other = (away + 1) % 3;
   ASSERT_EQ(cluster.run(other, {"HSET", "session", "user", "1"}), redis::integer(1));
   for (int i = 0; i < 8; ++i) {
     ASSERT_EQ(cluster.run(other, {"PEXPIRE", "session", "3000"}), redis::integer(1)) << i;

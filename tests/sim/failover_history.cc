@@ -143,7 +143,7 @@ std::string FailoverHistory::run() {
     return "a node is still joining or leaving";
   }
   if (options_.operation == OperatorTask::switch_coordinators && operator_requests_ == 0 &&
-      cluster_.node(0).view()->has_one_coordinator()) {
+      cluster_.node(0).view()->has_one_leader()) {
     return "the groups have never split";
   }
   if (options_.changes_rules) fail(rules.finish());
@@ -551,7 +551,7 @@ void FailoverHistory::check_final_state() {
     for (const std::string& key : keys) {
       const Words repair{"DYN.REPAIR", std::to_string(cluster_.slot_of(key))};
       std::string compared = run(repair);
-      // While a returned node takes its slots back, no node may find itself their coordinator.
+      // While a returned node takes its slots back, no node may find itself their leader.
       if (!compared.contains(redis::integer(1))) compared = run(repair);
       const bool is_equal = compared.contains(redis::bulk("slots") + redis::integer(1)) &&
                             !compared.contains(redis::bulk("differing") + redis::integer(1));

@@ -10,7 +10,7 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
-#include "sim/coordinator_loss.h"
+#include "sim/leader_loss.h"
 #include "simulator/seeds.h"
 
 namespace quorate::sim {
@@ -96,8 +96,8 @@ TEST_F(FailoverHistories, AreStrictlySerializableWithFullDisks) {
   expect_strictly_serializable({.coordinators = cluster::Coordinators::spread, .disks = full}, 8);
 }
 
-// Most requests span groups and wait while any of their coordinators is down, so a history needs
-// more time to complete enough of them.
+// Most requests span groups and wait while any of their leaders is down, so a history needs more
+// time to complete enough of them.
 TEST_F(FailoverHistories, AreStrictlySerializableOnFiveNodes) {
   expect_strictly_serializable({.nodes = 5, .duration_us = 30 * kSecond}, 8);
 }
@@ -327,10 +327,10 @@ TEST_F(FailoverHistories, AreNotSerializableWithLooseWrites) {
 
 class ClientsOfHealthyNodes : public ClusterSetupFixture {
  protected:
-  static void expect_exact_replies(CoordinatorLoss::Options options, uint64_t usual_seeds) {
+  static void expect_exact_replies(LeaderLoss::Options options, uint64_t usual_seeds) {
     const Seeds seeds = Seeds::from_environment(usual_seeds);
     for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-      EXPECT_EQ(CoordinatorLoss(seed, options).run(), "") << "QUORATE_SEED=" << seed;
+      EXPECT_EQ(LeaderLoss(seed, options).run(), "") << "QUORATE_SEED=" << seed;
     }
   }
 };
@@ -342,7 +342,7 @@ TEST_F(ClientsOfHealthyNodes, HaveADelayedWriteRunOnce) {
 }
 
 TEST_F(ClientsOfHealthyNodes, HaveTheirFirstWriteRunOnceThroughANodeThatIsNoReplica) {
-  EXPECT_EQ(lose_the_first_response_of_a_coordinator(1), redis::integer(1));
+  EXPECT_EQ(lose_the_first_response_of_a_leader(1), redis::integer(1));
 }
 
 TEST_F(ClientsOfHealthyNodes, GetNoErrorForAReadBeforeTheirNodeKnowsTheTerm) {
@@ -357,9 +357,9 @@ TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithFiveReplicas) {
   expect_exact_replies({.nodes = 5, .replicas = 5}, 8);
 }
 
-// The partition ends before the others suspect the coordinator, which suspects three of them.
+// The partition ends before the others suspect the leader, which suspects three of them.
 TEST_F(ClientsOfHealthyNodes, NoticeNoAccusationsOfANodeThatWasCutOff) {
-  EXPECT_EQ(CoordinatorLoss(66'104'591, {.nodes = 5, .replicas = 5}).run(), "");
+  EXPECT_EQ(LeaderLoss(66'104'591, {.nodes = 5, .replicas = 5}).run(), "");
 }
 
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithSpreadCoordinators) {

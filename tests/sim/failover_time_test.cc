@@ -14,8 +14,8 @@
 namespace quorate::sim {
 namespace {
 
-// Clients of the two healthy nodes of a cluster write to keys that the third node coordinates. Each
-// has one SET in flight, and sends the next one shortly after any reply.
+// Clients of the two healthy nodes of a cluster write to keys that the third node leads. Each has
+// one SET in flight, and sends the next one shortly after any reply.
 class FailoverClients {
  public:
   static constexpr unsigned kNodes = 3;
@@ -26,7 +26,7 @@ class FailoverClients {
       if (node == victim) continue;
       for (unsigned shard = 0; shard < cluster.options().shards; ++shard) {
         const auto fits = [&](const std::string& key) {
-          return cluster.coordinator_of(node, key) == victim &&
+          return cluster.leader_of(node, key) == victim &&
                  cluster.slot_of(key) % cluster.options().shards == shard;
         };
         while (!fits(key_of(number))) ++number;

@@ -192,7 +192,7 @@ TEST(CachePolicy, DoesNotEvictWhatWasStoredOnDiskUnderAnotherPolicy) {
   EXPECT_EQ(cache.store(0).keys(0), static_cast<uint64_t>(cache.written()));
 }
 
-// The node that is full first must not do all the evicting, and lose the keys that it coordinates.
+// The node that is full first must not do all the evicting, and lose the keys that it leads.
 TEST(UnevenCache, EvictsEvenlyThoughOneNodeHasLessRoom) {
   CacheCluster cache(4, {});
   storage::StoreSettings less = cache.cluster().options().store;

@@ -1,4 +1,4 @@
-// A coordinator whose disk fills up: others take over, and no client is told of the disk.
+// A leader whose disk fills up: others take over, and no client is told of the disk.
 #include <cerrno>
 #include <gtest/gtest.h>
 #include <string>
@@ -9,11 +9,11 @@
 namespace quorate::sim {
 namespace {
 
-TEST(FullDiskOfACoordinator, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
+TEST(FullDiskOfALeader, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
   SimCluster cluster(5, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   cluster.world().run_for(5 * kSecond);
-  const unsigned full = cluster.coordinator_of(0, "{tag}");
+  const unsigned full = cluster.leader_of(0, "{tag}");
   const storage::ShardStore& store = *cluster.node(full).shards()[0].store;
   cluster.node(full).disk().fail_randomly(FileOperation::allocate, ENOSPC, 1);
   const unsigned other = (full + 1) % 3;
@@ -25,16 +25,16 @@ TEST(FullDiskOfACoordinator, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
     cluster.world().run_until([&] { return is_full() || filler.has_all_replies(); },
                               cluster.world().now_us() + kPatienceUs);
   }
-  ASSERT_EQ(cluster.coordinator_of(full, "{tag}"), full);
+  ASSERT_EQ(cluster.leader_of(full, "{tag}"), full);
   EXPECT_EQ(cluster.run(other, {"SET", "{tag}second", "v"}), redis::kOk);
   for (const std::string& reply : filler.replies()) EXPECT_EQ(reply, redis::kOk);
 }
 
-TEST(FullDiskOfACoordinator, LeavesAWriteThatItHasNoRoomForToItsSuccessor) {
+TEST(FullDiskOfALeader, LeavesAWriteThatItHasNoRoomForToItsSuccessor) {
   SimCluster cluster(5, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   cluster.world().run_for(5 * kSecond);
-  const unsigned full = cluster.coordinator_of(0, "key"), other = (full + 1) % 3;
+  const unsigned full = cluster.leader_of(0, "key"), other = (full + 1) % 3;
   cluster.node(full).disk().fail_randomly(FileOperation::allocate, ENOSPC, 1);
   EXPECT_EQ(cluster.run(other, {"APPEND", "key", std::string(100'000, 'v')}),
             redis::integer(100'000));

@@ -49,13 +49,12 @@ class SixNodes : public ClusterSetupFixture {
     const cluster::ClusterView& view = *cluster_.node(node).view();
     return view.holds(object::key_slot(key), view.self());
   }
-  // Returns a new key of that coordinator, of which none of the `avoided` nodes is a replica.
-  std::string key_at(unsigned coordinator, const std::vector<unsigned>& avoided = {}) {
+  // Returns a new key of that leader, of which none of the `avoided` nodes is a replica.
+  std::string key_at(unsigned leader, const std::vector<unsigned>& avoided = {}) {
     for (const int end = keys_ + 10'000; keys_ < end;) {
       std::string key = key_of(keys_++);
       const auto is_replica = [&](unsigned node) { return stores(node, key); };
-      if (cluster_.coordinator_of(0, key) == coordinator &&
-          std::ranges::none_of(avoided, is_replica))
+      if (cluster_.leader_of(0, key) == leader && std::ranges::none_of(avoided, is_replica))
         return key;
     }
     return {};
@@ -111,7 +110,7 @@ TEST_F(SixNodes, FailOnlyTheTransactionThatHasAnError) {
   EXPECT_EQ(cluster_.run(3, {"MGET", kept, other}), array({bulk("1"), bulk("1")}));
 }
 
-TEST_F(SixNodes, LeaveOutTheTransactionsOfAPausedCoordinator) {
+TEST_F(SixNodes, LeaveOutTheTransactionsOfAPausedLeader) {
   cluster_.notice_liveness_after(kSecond);
   SimClient apart(cluster_, 0), affected(cluster_, 0);
   cluster_.pause(5, 3 * kSecond);
@@ -139,17 +138,17 @@ TEST_F(SixNodes, ForwardTheRequestsOfATurnTogether) {
 // the key without a majority.
 class PausedFollowers : public SixNodes, public testing::WithParamInterface<size_t> {
  protected:
-  // Returns that key, and another one of its coordinator that these followers do not store.
+  // Returns that key, and another one of its leader that these followers do not store.
   std::pair<std::string, std::string> pause_followers() {
     std::string affected, apart;
     std::vector<unsigned> followers;
-    for (unsigned coordinator = 1; apart.empty(); coordinator = 1 + coordinator % 5) {
-      affected = key_at(coordinator, {0});
+    for (unsigned leader = 1; apart.empty(); leader = 1 + leader % 5) {
+      affected = key_at(leader, {0});
       followers.clear();
       for (unsigned node = 1; node < cluster_.size(); ++node) {
-        if (node != coordinator && stores(node, affected)) followers.push_back(node);
+        if (node != leader && stores(node, affected)) followers.push_back(node);
       }
-      if (!affected.empty()) apart = key_at(coordinator, followers);
+      if (!affected.empty()) apart = key_at(leader, followers);
     }
     SimClient(cluster_, 0).pipeline({{"SET", affected, "0"}, {"DEL", apart}});
     cluster_.run(followers[0], {"GET", affected});
@@ -162,9 +161,9 @@ class PausedFollowers : public SixNodes, public testing::WithParamInterface<size
 
 INSTANTIATE_TEST_SUITE_P(Count, PausedFollowers, testing::Values(1, 2));
 
-TEST_P(PausedFollowers, KeepAJobOfTheSameCoordinatorBehindItsData) {
+TEST_P(PausedFollowers, KeepAJobOfTheSameLeaderBehindItsData) {
   const auto [data, queue] = pause_followers();
-  SimClient producer(cluster_, cluster_.coordinator_of(0, data));
+  SimClient producer(cluster_, cluster_.leader_of(0, data));
   producer.send({{"SET", data, "new"}, {"LPUSH", queue, "job"}});
   run_for(50 * kMs);
   EXPECT_EQ(cluster_.run(0, {"LLEN", queue}), integer(0));

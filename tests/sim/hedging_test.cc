@@ -23,7 +23,7 @@ class Hedging : public testing::Test {
   std::string key_of(unsigned node) {
     for (int i = 0;; ++i) {
       const std::string key = "key-" + std::to_string(i);
-      if (cluster_.coordinator_of(0, key) == node) return key;
+      if (cluster_.leader_of(0, key) == node) return key;
     }
   }
   coordinator::QuorumReads& reads(unsigned node) {
@@ -112,7 +112,7 @@ TEST_F(Hedging, WhatDiffersComesInSeveralAnswers) {
   std::vector<std::string>
       keys;  // Node 0 fetches those of its own groups when it is elected again.
   for (int i = 0; keys.size() < 40; ++i) {
-    if (cluster_.coordinator_of(0, sim::key_of(i)) != 0) keys.push_back(sim::key_of(i));
+    if (cluster_.leader_of(0, sim::key_of(i)) != 0) keys.push_back(sim::key_of(i));
   }
   cluster_.part({0}, {1, 2});
   cluster_.world().run_for(kSecond);

@@ -22,7 +22,7 @@ InterruptedCommit::InterruptedCommit(uint64_t seed, Victim victim, Fault fault)
 
 std::string InterruptedCommit::key_at(unsigned node, const std::string& prefix) {
   for (int i = 0;; ++i) {
-    if (cluster_.coordinator_of(0, prefix + key_of(i)) == node) return prefix + key_of(i);
+    if (cluster_.leader_of(0, prefix + key_of(i)) == node) return prefix + key_of(i);
   }
 }
 

@@ -43,7 +43,7 @@ TEST_F(InterruptedCommits, SurviveAParticipantWhoseSuccessorIsAnotherOne) {
   redis::Words write{"MSET"}, count{"EXISTS"};
   for (const unsigned node : {2U, 1U, 3U}) {
     for (int i = 0; i < 100; ++i) {
-      if (cluster.coordinator_of(0, key_of(i)) != node) continue;
+      if (cluster.leader_of(0, key_of(i)) != node) continue;
       write.insert(write.end(), {key_of(i), "v"});
       count.push_back(key_of(i));
     }
@@ -73,7 +73,7 @@ TEST_F(InterruptedCommits, AreCompleteForCommandsOverAllKeysOnceAcknowledged) {
     cluster.world().run_for(3 * kSecond);
     const auto key_at = [&](unsigned node) {
       int number = 0;
-      while (cluster.coordinator_of(0, key_of(number)) != node) ++number;
+      while (cluster.leader_of(0, key_of(number)) != node) ++number;
       return key_of(number);
     };
     const redis::Words script{"EVAL",
@@ -105,7 +105,7 @@ TEST_F(InterruptedCommits, AreNotCausedByALargeRenameBehindASlowStep) {
   cluster.world().run_for(3 * kSecond);
   const auto key_at = [&](unsigned node) {
     int i = 0;
-    while (cluster.coordinator_of(0, key_of(i)) != node) ++i;
+    while (cluster.leader_of(0, key_of(i)) != node) ++i;
     return key_of(i);
   };
   const std::string near = key_at(0), far = key_at(1), large = "{" + near + "}large";

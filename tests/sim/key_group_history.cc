@@ -118,7 +118,7 @@ std::vector<redis::Words> KeyGroupHistory::requests(Client& client,
   std::swap(keys[0], keys[below(kGroupKeys)]);
   if (client.command == Command::get) {
     const auto key = std::ranges::find_if(keys, [&](const std::string& name) {
-      return options_.gets_at_any_node || cluster_.coordinator_of(client.node, name) == client.node;
+      return options_.gets_at_any_node || cluster_.leader_of(client.node, name) == client.node;
     });
     if (key != keys.end()) return {{"GET", *key}};
     client.command = Command::mget;

@@ -30,7 +30,7 @@ struct KeyGroupOptions {
   unsigned groups = 3;
   size_t operations = 500;
   Faults faults = Faults::none;
-  // Otherwise a GET goes to its key's coordinator, whose locks a quorum read may bypass.
+  // Otherwise a GET goes to its key's leader, whose locks a quorum read may bypass.
   bool gets_at_any_node = false;
   ClusterSetup setup = {};
   cluster::Quorum quorum = {};

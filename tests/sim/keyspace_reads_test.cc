@@ -121,7 +121,7 @@ TEST_P(KeyspaceReads, LeaveNothingOfAScriptThatCrashes) {
     redis.call('incrby', KEYS[2], 10))";
   ASSERT_EQ(cluster_.run(0, {"MSET", "a", "100", "b", "100"}), kOk);
   for (const Words& read : {Words{"KEYS", "*"}, {"SCAN", "0"}, {"DBSIZE"}, {"RANDOMKEY"}}) {
-    const unsigned victim = cluster_.coordinator_of(0, "a");
+    const unsigned victim = cluster_.leader_of(0, "a");
     Words script{"EVAL", kScript, "2", "a", "b"};
     script.append_range(read);
     SimClient(cluster_, victim).send({script});

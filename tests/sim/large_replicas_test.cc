@@ -45,7 +45,7 @@ class LargeRig {
   void overflow_queues(unsigned away) {
     for (const unsigned node : {(away + 1) % 3, (away + 2) % 3}) {
       int key = 0;
-      while (cluster.coordinator_of(node, key_of(key)) != node) ++key;
+      while (cluster.leader_of(node, key_of(key)) != node) ++key;
       for (int i = 0; i < 6; ++i) cluster.run(node, {"SET", key_of(key), std::string(50'000, 'f')});
       cluster.run(node, {"DEL", key_of(key)});
     }
@@ -158,7 +158,7 @@ TEST(LargeReplicas, ABacklogReachesANodeThroughItsDiskAndLeavesItUnread) {
 TEST(LargeReplicas, ATransferEndsThoughTheQueueGrowsFasterThanItIsSent) {
   LargeRig rig(6);
   rig.start();
-  const unsigned through = rig.cluster.coordinator_of(0, "queue"), away = (through + 1) % 3;
+  const unsigned through = rig.cluster.leader_of(0, "queue"), away = (through + 1) % 3;
   rig.crash(away);
   ASSERT_NO_FATAL_FAILURE(rig.push_jobs(through, 100));
   rig.overflow_queues(away);
@@ -180,7 +180,7 @@ TEST(LargeReplicas, CommandsOnACollectionDoNotWaitForItsTransfer) {
   LargeRig rig(7);
   rig.cluster.options().ranges.page_bytes = 1;
   rig.start();
-  const unsigned through = rig.cluster.coordinator_of(0, "queue"), away = (through + 1) % 3;
+  const unsigned through = rig.cluster.leader_of(0, "queue"), away = (through + 1) % 3;
   rig.crash(away);
   ASSERT_NO_FATAL_FAILURE(rig.push_jobs(through, 1000));
   rig.overflow_queues(away);
@@ -203,7 +203,7 @@ TEST(LargeReplicas, AQuorumReadRepairsALargeCollectionInRanges) {
   rig.cluster.options().replicator.catch_up_us = 3600 * kSecond;
   rig.start();
   rig.add_members(0, 0, 3000, 1);
-  const unsigned first = rig.cluster.coordinator_of(0, "board");
+  const unsigned first = rig.cluster.leader_of(0, "board");
   const unsigned second = (first + 1) % 3, stale = (first + 2) % 3;
   rig.cluster.part({stale}, {first, second});
   rig.cluster.world().run_for(3 * kSecond);

@@ -10,7 +10,7 @@ namespace {
 
 using Register = LeasedRegister;
 
-// Distant, but not so slow that the coordinator refuses it a lease.
+// Distant, but not so slow that the leader refuses it a lease.
 constexpr Delay kDistantLink = {3 * kMs, 9 * kMs};
 
 // The third node has a value that it sends to no other replica but `to`, as a read repair does.
@@ -34,8 +34,8 @@ void send_repair(Register& history, unsigned to) {
 
 std::string repair_only(unsigned to, uint64_t seed) {
   Register history(seed);
-  history.cluster().run(Register::kCoordinator, {"SET", history.key(), "0"});
-  history.add_reader(Register::kCoordinator);
+  history.cluster().run(Register::kLeader, {"SET", history.key(), "0"});
+  history.add_reader(Register::kLeader);
   history.add_reader(Register::kHolder);
   history.await_leases(Register::kHolder);
   send_repair(history, to);
@@ -51,12 +51,12 @@ LeasedRegister::LeasedRegister(uint64_t seed) : cluster_(seed, 3, {}, {.delay = 
   cluster_.world().speed_up_clock(cluster_.node(static_cast<unsigned>(seed % 3)).number());
   cluster_.start();
   cluster_.world().run_for(3 * kSecond);
-  key_ = key_coordinated_by(kCoordinator);
+  key_ = key_led_by(kLeader);
 }
 
-std::string LeasedRegister::key_coordinated_by(unsigned node) {
+std::string LeasedRegister::key_led_by(unsigned node) {
   int number = 0;
-  while (cluster_.coordinator_of(node, key_of(number)) != node) ++number;
+  while (cluster_.leader_of(node, key_of(number)) != node) ++number;
   return key_of(number);
 }
 
@@ -86,7 +86,7 @@ void LeasedRegister::await_leases(unsigned node) {
   const cluster::ClusterView& view = *shard(node).view();
   size_t wanted = 0;
   for (unsigned number = 0; number < object::kSlots; ++number) {
-    wanted += view.coordinator(static_cast<uint16_t>(number)) == view.coordinator(slot) ? 1 : 0;
+    wanted += view.leader(static_cast<uint16_t>(number)) == view.leader(slot) ? 1 : 0;
   }
   for (int attempt = 0; attempt < 500 && leases.held_slots() < wanted; ++attempt) run_for(10 * kMs);
   if (leases.held_slots() < wanted) violation_ = fmt::format("node {} gets no lease", node);
@@ -152,7 +152,7 @@ std::string read_a_quorum_past_a_distant_holder(uint64_t seed) {
   history.add_reader(Register::kHolder);
   history.add_reader(Register::kThird);
   history.await_leases(Register::kHolder);
-  history.add_writer(Register::kCoordinator);
+  history.add_writer(Register::kLeader);
   history.run_for(300 * kMs);
   return history.violation();
 }
@@ -161,7 +161,7 @@ std::string slow_down_a_holder(uint64_t seed) {
   Register history(seed);
   history.add_reader(Register::kHolder);
   history.await_leases(Register::kHolder);
-  history.add_writer(Register::kCoordinator);
+  history.add_writer(Register::kLeader);
   history.cluster().set_delay(Register::kHolder, {25 * kMs, 25 * kMs});
   history.run_for(2 * kSecond);
   if (history.write_delay_us() < 500 * kMs) return history.violation();
@@ -172,64 +172,62 @@ std::string cut_off_a_holder(uint64_t seed) {
   Register history(seed);
   history.add_reader(Register::kHolder);
   history.await_leases(Register::kHolder);
-  history.cluster().part({Register::kHolder}, {Register::kCoordinator, Register::kThird});
-  history.add_writer(Register::kCoordinator);
+  history.cluster().part({Register::kHolder}, {Register::kLeader, Register::kThird});
+  history.add_writer(Register::kLeader);
   history.run_for(kSecond);
   history.cluster().heal();
   history.run_for(kSecond);
   return history.violation();
 }
 
-std::string repair_only_the_coordinator(uint64_t seed) {
-  return repair_only(Register::kCoordinator, seed);
-}
+std::string repair_only_the_leader(uint64_t seed) { return repair_only(Register::kLeader, seed); }
 
 std::string repair_only_the_holder(uint64_t seed) { return repair_only(Register::kHolder, seed); }
 
 // The replica gets its lease by reading another key, so no quorum read repairs the register.
 std::string lease_to_a_stale_replica(uint64_t seed) {
   Register history(seed);
-  send_repair(history, Register::kCoordinator);
+  send_repair(history, Register::kLeader);
   history.run_for(10 * kMs);
   history.cluster().run(Register::kHolder, {"GET", "{" + history.key() + "}other"});
   history.await_leases(Register::kHolder);
-  history.add_reader(Register::kCoordinator);
+  history.add_reader(Register::kLeader);
   history.add_reader(Register::kHolder);
   history.run_for(10 * kMs);
   return history.completed() == 0 ? "no client has read the repaired value" : history.violation();
 }
 
 // The third node has been cut off, so it has leased nothing, and can form a quorum at once.
-std::string restart_the_coordinator_beyond_its_holder(uint64_t seed) {
+std::string restart_the_leader_beyond_its_holder(uint64_t seed) {
   Register history(seed);
   SimCluster& cluster = history.cluster();
-  cluster.part({Register::kThird}, {Register::kCoordinator, Register::kHolder});
+  cluster.part({Register::kThird}, {Register::kLeader, Register::kHolder});
   cluster.world().run_for(2 * kSecond);
   history.add_reader(Register::kHolder);
   history.run_for(300 * kMs);
   if (history.shard(Register::kHolder).replica_reads().leases().held_slots() == 0) {
     return "the holder gets no lease while the third node is away";
   }
-  cluster.crash(Register::kCoordinator);
+  cluster.crash(Register::kLeader);
   cluster.heal();
-  cluster.part({Register::kHolder}, {Register::kCoordinator, Register::kThird});
-  cluster.start(Register::kCoordinator);
+  cluster.part({Register::kHolder}, {Register::kLeader, Register::kThird});
+  cluster.start(Register::kLeader);
   history.add_writer(Register::kThird);
   history.run_for(2 * kSecond);
   return history.completed() == 0 ? "no write has completed" : history.violation();
 }
 
-// Only one voter has granted the coordinator's lease, and it forgets that as it restarts. It then
-// suspects the coordinator long before the lease ends.
-std::string restart_the_voter_of_a_coordinator_lease(uint64_t seed) {
+// Only one voter has granted the leader's lease, and it forgets that as it restarts. It then
+// suspects the leader long before the lease ends.
+std::string restart_the_voter_of_a_leader_lease(uint64_t seed) {
   constexpr unsigned kVoter = Register::kHolder;
   Register history(seed);
   SimCluster& cluster = history.cluster();
-  cluster.part({Register::kThird}, {Register::kCoordinator});
+  cluster.part({Register::kThird}, {Register::kLeader});
   cluster.world().run_for(2 * kSecond);
-  history.add_reader(Register::kCoordinator);
+  history.add_reader(Register::kLeader);
   history.run_for(300 * kMs);
-  cluster.part({Register::kCoordinator}, {kVoter, Register::kThird});
+  cluster.part({Register::kLeader}, {kVoter, Register::kThird});
   cluster.crash(kVoter);
   cluster.start(kVoter);
   history.add_writer(Register::kThird);
@@ -239,8 +237,7 @@ std::string restart_the_voter_of_a_coordinator_lease(uint64_t seed) {
 
 std::string commit_transactions_past_holders(uint64_t seed) {
   Register history(seed);
-  const std::vector<std::string> keys = {history.key(),
-                                         history.key_coordinated_by(Register::kThird)};
+  const std::vector<std::string> keys = {history.key(), history.key_led_by(Register::kThird)};
   history.cluster().set_delay(Register::kThird, kDistantLink);
   for (unsigned node = 0; node < 3; ++node) {
     history.add_reader(node, {keys[0]});

@@ -16,7 +16,7 @@ namespace quorate::sim {
 // an operation that had completed before it began.
 class LeasedRegister {
  public:
-  static constexpr unsigned kCoordinator = 0, kHolder = 1, kThird = 2;
+  static constexpr unsigned kLeader = 0, kHolder = 1, kThird = 2;
 
   explicit LeasedRegister(uint64_t seed);
 
@@ -25,7 +25,7 @@ class LeasedRegister {
     return *cluster_.node(node).shards()[0].cluster;
   }
   const std::string& key() const { return key_; }
-  std::string key_coordinated_by(unsigned node);
+  std::string key_led_by(unsigned node);
 
   // Adds a client that reads these keys in turn. They all stand for the register.
   void add_reader(unsigned node, std::vector<std::string> keys);
@@ -34,7 +34,7 @@ class LeasedRegister {
   void add_writer(unsigned node, std::vector<std::string> keys);
   void add_writer(unsigned node) { add_writer(node, {key_}); }
   void run_for(uint64_t us);
-  // Runs until the node holds leases on all slots that it does not coordinate.
+  // Runs until the node holds leases on all slots that it does not lead.
   void await_leases(unsigned node);
 
   const std::string& violation() const { return violation_; }
@@ -70,11 +70,11 @@ std::string read_a_quorum_past_a_distant_holder(uint64_t seed);
 std::string cut_off_a_holder(uint64_t seed);
 // Also reports writes that wait for half a second in all.
 std::string slow_down_a_holder(uint64_t seed);
-std::string repair_only_the_coordinator(uint64_t seed);
+std::string repair_only_the_leader(uint64_t seed);
 std::string repair_only_the_holder(uint64_t seed);
 std::string lease_to_a_stale_replica(uint64_t seed);
-std::string restart_the_coordinator_beyond_its_holder(uint64_t seed);
-std::string restart_the_voter_of_a_coordinator_lease(uint64_t seed);
+std::string restart_the_leader_beyond_its_holder(uint64_t seed);
+std::string restart_the_voter_of_a_leader_lease(uint64_t seed);
 std::string commit_transactions_past_holders(uint64_t seed);
 
 }  // namespace quorate::sim

@@ -1,5 +1,5 @@
-// A replica that has fallen behind responds again while the coordinator has an uncommitted turn
-// that it has missed, and then gets the next one. Thread: the simulator's one.
+// A replica that has fallen behind responds again while the leader has an uncommitted turn that it
+// has missed, and then gets the next one. Thread: the simulator's one.
 #pragma once
 
 #include <cstdint>
@@ -21,22 +21,22 @@ inline std::string miss_a_turn(uint64_t seed) {
   cluster.options().replicator.stalled_us = 10 * kMs;
   cluster.start();
   if (cluster.run(0, {"SET", "before", "v"}) != "+OK\r\n") return "the cluster does not serve";
-  const unsigned coordinator = cluster.coordinator_of(0, "before");
-  const unsigned returning = (coordinator + 1) % 3, silent = (coordinator + 2) % 3;
+  const unsigned leader = cluster.leader_of(0, "before");
+  const unsigned returning = (leader + 1) % 3, silent = (leader + 2) % 3;
   cluster.world().run_for(3 * kSecond);
-  cluster.block(coordinator, returning);
-  cluster.run(coordinator, {"SET", "filler", "v"});
+  cluster.block(leader, returning);
+  cluster.run(leader, {"SET", "filler", "v"});
   cluster.world().run_for(20 * kMs);
-  // The coordinator drops the replica's queue, so it will not send the first turn again.
-  for (int i = 0; i < 30; ++i) cluster.run(coordinator, {"SET", "filler", std::string(1000, 'v')});
-  cluster.block(coordinator, silent);
-  SimClient(cluster, coordinator).send({{"SET", "first", "v"}});
+  // The leader drops the replica's queue, so it will not send the first turn again.
+  for (int i = 0; i < 30; ++i) cluster.run(leader, {"SET", "filler", std::string(1000, 'v')});
+  cluster.block(leader, silent);
+  SimClient(cluster, leader).send({{"SET", "first", "v"}});
   cluster.world().run_for(20 * kMs);
-  cluster.unblock(coordinator, returning);
+  cluster.unblock(leader, returning);
   SimNode& replica = cluster.node(returning);
   for (int i = 0; i < 30; ++i) {
     const std::string key = key_of(i);
-    SimClient(cluster, coordinator).send({{"SET", key, "v"}});
+    SimClient(cluster, leader).send({{"SET", key, "v"}});
     const auto has_gap = [&] {
       return replica.find(key) != nullptr && replica.find("first") == nullptr;
     };

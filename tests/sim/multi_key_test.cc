@@ -79,7 +79,7 @@ class MultiKey : public testing::Test {
   }
   std::string key_at(unsigned node, const std::string& prefix = "key-") {
     int i = 0;
-    while (cluster_->coordinator_of(0, prefix + std::to_string(i)) != node) ++i;
+    while (cluster_->leader_of(0, prefix + std::to_string(i)) != node) ++i;
     return prefix + std::to_string(i);
   }
   std::string run(unsigned node, const redis::Words& words) { return cluster_->run(node, words); }
@@ -107,7 +107,7 @@ class MultiKey : public testing::Test {
   }
 
   std::unique_ptr<SimCluster> cluster_;
-  std::string a_, b_, c_;  // coordinated by nodes 0, 1 and 2
+  std::string a_, b_, c_;  // led by nodes 0, 1 and 2
 };
 
 TEST_F(MultiKey, RepliesAsRedisDoes) {
@@ -243,7 +243,7 @@ TEST_F(MultiKey, RunsPerKeyWithOwnQuorums) {
 }
 
 // The commands begin before any node has noticed the failures. All nodes notice at the same time:
-// a coordinator that notices later answers even a single SET with -UNCERTAIN.
+// a leader that notices later answers even a single SET with -UNCERTAIN.
 TEST_F(MultiKey, RunsPerKeyOnceSloppyKeysHaveStandIns) {
   cluster_ = std::make_unique<SimCluster>(5, 5);
   cluster_->set_conflict_rules({{"cart:", cluster::ConflictPolicy::sloppy}});

@@ -18,17 +18,17 @@
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
-#include "sim/coordinator_loss.h"
-#include "sim/deposed_coordinator.h"
+#include "sim/deposed_leader.h"
 #include "sim/dump_after_join.h"
 #include "sim/failover_history.h"
 #include "sim/interrupted_commit.h"
 #include "sim/key_group_history.h"
+#include "sim/leader_loss.h"
 #include "sim/lease_histories.h"
 #include "sim/missed_turn.h"
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
-#include "sim/rival_coordinators.h"
+#include "sim/rival_leaders.h"
 #include "sim/search_history.h"
 #include "sim/segment_history.h"
 #include "sim/snapshot_history.h"
@@ -122,7 +122,7 @@ constexpr int kCaught = 42;
   ::_exit(0);
 }
 
-// A coordinator that has just lost sight of all other replicas is asked to write.
+// A leader that has just lost sight of all other replicas is asked to write.
 [[noreturn]] void write_without_others(Mutant mutant, Seeds seeds) {
   runtime::selected_mutant = mutant;
   spdlog::set_level(spdlog::level::off);
@@ -132,7 +132,7 @@ constexpr int kCaught = 42;
     cluster.world().run_for(3'000'000);
     int key = 0;
     const auto& view = *cluster.node(0).shards()[0].cluster->view();
-    while (!view.self_coordinates(cluster.slot_of(key_of(key)))) ++key;
+    while (!view.self_leads(cluster.slot_of(key_of(key)))) ++key;
     cluster.part({0}, {1, 2});
     if (cluster.run(0, {"SET", key_of(key), "v"}) == redis::kOk) {
       std::fprintf(stderr, "seed %llu\n", static_cast<unsigned long long>(seed));
@@ -142,7 +142,7 @@ constexpr int kCaught = 42;
   ::_exit(0);
 }
 
-// Two nodes coordinate a key at once.
+// Two nodes lead a key at once.
 [[noreturn]] void change_by_rivals(Mutant mutant, Seeds seeds) {
   runtime::selected_mutant = mutant;
   spdlog::set_level(spdlog::level::off);
@@ -230,7 +230,7 @@ TEST(Mutants, RemovedWriteBackIsCaught) {
 TEST(Mutants, ReplyBeforeCopiesIsCaught) {
   expect_caught(Mutant::reply_before_quorum, write_without_others, 1);
 }
-TEST(Mutants, BlindCoordinatorIsCaught) {
+TEST(Mutants, BlindLeaderIsCaught) {
   expect_caught(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
@@ -315,8 +315,8 @@ TEST(LeaseMutants, ReadAfterTheReadLeaseIsCaught) {
 TEST(LeaseMutants, LeaseWithoutComparingClocksIsCaught) {
   expect_caught(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>, 1);
 }
-TEST(LeaseMutants, SilentMergeAtTheCoordinatorIsCaught) {
-  expect_caught(Mutant::grantor_merges_silently, run_each<repair_only_the_coordinator>, 1);
+TEST(LeaseMutants, SilentMergeAtTheLeaderIsCaught) {
+  expect_caught(Mutant::grantor_merges_silently, run_each<repair_only_the_leader>, 1);
 }
 TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
   expect_caught(Mutant::holder_merges_silently, run_each<repair_only_the_holder>, 1);
@@ -334,7 +334,7 @@ std::string fail_over_among_five(uint64_t seed) {
   return FailoverHistory(seed, {.nodes = 5, .quorum = {5, 3, 3}}).run();
 }
 
-std::string lose_the_coordinator(uint64_t seed) { return CoordinatorLoss(seed, {}).run(); }
+std::string lose_the_leader(uint64_t seed) { return LeaderLoss(seed, {}).run(); }
 
 TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
   expect_caught(Mutant::no_majority, run_each<fail_over>, 7);
@@ -365,10 +365,10 @@ TEST(ElectionMutants, BatchOfAnEarlierTermIsCaught) {
   expect_caught(Mutant::receipt_term_ignored, run_each<delay_a_batch_into_the_next_term>, 7);
 }
 TEST(ElectionMutants, MissingReceiptIsCaught) {
-  expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
+  expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_leader>, 1);
 }
 TEST(ElectionMutants, UnconfirmedKeyspaceReadIsCaught) {
-  expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_coordinator>, 1);
+  expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_leader>, 1);
 }
 
 std::string cut_all_power(uint64_t seed) {
@@ -388,7 +388,7 @@ TEST(DiskMutants, KeptDivergenceIsCaught) {
   expect_caught(Mutant::divergence_kept, run_each<cut_all_power>, 2);
 }
 TEST(DiskMutants, IgnoredStallIsCaught) {
-  expect_caught(Mutant::stall_ignored, run_each<hang_the_coordinators_disk>, 1);
+  expect_caught(Mutant::stall_ignored, run_each<hang_the_leaders_disk>, 1);
 }
 TEST(ElectionMutants, EvictionWithoutATermIsCaught) {
   expect_caught(Mutant::eviction_without_term, run_each<evict_while_cut_off>, 1);

@@ -56,13 +56,13 @@ class OneProtocol : public testing::Test {
 // A quorum read also asks replicas that count as failed, and one of them may respond.
 TEST_F(OneProtocol, ARecoveringReplicaFormsNoReadQuorumWithASuspectedOne) {
   start(3, {});
-  const unsigned coordinator = cluster_->coordinator_of(0, "key");
-  const unsigned recovering = (coordinator + 1) % 3, suspected = (coordinator + 2) % 3;
-  ASSERT_EQ(cluster_->run(coordinator, {"SET", "key", "old"}), redis::kOk);
-  cluster_->part({suspected}, {coordinator, recovering});
+  const unsigned leader = cluster_->leader_of(0, "key");
+  const unsigned recovering = (leader + 1) % 3, suspected = (leader + 2) % 3;
+  ASSERT_EQ(cluster_->run(leader, {"SET", "key", "old"}), redis::kOk);
+  cluster_->part({suspected}, {leader, recovering});
   pass(3 * kSecond);
-  ASSERT_EQ(cluster_->run(coordinator, {"SET", "key", "new"}), redis::kOk);
-  cluster_->crash(coordinator);
+  ASSERT_EQ(cluster_->run(leader, {"SET", "key", "new"}), redis::kOk);
+  cluster_->crash(leader);
   cluster_->crash(recovering);
   cluster_->node(recovering).lose_power();
   cluster_->start(recovering);
@@ -147,23 +147,23 @@ TEST_F(OneProtocol, TransactionsOnSingleReplicasStayWholeThroughCrashes) {
 // On these links a lease has run out when its grant arrives.
 TEST_F(OneProtocol, WithoutALeaseACommittedTurnConfirmsTheReadOfACollection) {
   start(3, {});
-  const unsigned coordinator = cluster_->coordinator_of(0, "list");
-  ASSERT_EQ(cluster_->run(coordinator, {"RPUSH", "list", "a"}), redis::integer(1));
-  cluster_->set_delay(coordinator, {220'000, 220'000});
+  const unsigned leader = cluster_->leader_of(0, "list");
+  ASSERT_EQ(cluster_->run(leader, {"RPUSH", "list", "a"}), redis::integer(1));
+  cluster_->set_delay(leader, {220'000, 220'000});
   pass(2 * kSecond);
-  const auto& turns = shard(coordinator).replicator().write_quorum();
-  const uint64_t turn = turns.last_turn(), reads = shard(coordinator).reads().statistics().checks;
-  EXPECT_EQ(cluster_->run(coordinator, {"LLEN", "list"}), redis::integer(1));
+  const auto& turns = shard(leader).replicator().write_quorum();
+  const uint64_t turn = turns.last_turn(), reads = shard(leader).reads().statistics().checks;
+  EXPECT_EQ(cluster_->run(leader, {"LLEN", "list"}), redis::integer(1));
   EXPECT_EQ(turns.last_turn(), turn + 1);
-  EXPECT_EQ(shard(coordinator).reads().statistics().checks, reads);
+  EXPECT_EQ(shard(leader).reads().statistics().checks, reads);
 
-  for (const unsigned other : {1U, 2U}) cluster_->block(coordinator, (coordinator + other) % 3);
-  EXPECT_TRUE(cluster_->run(coordinator, {"LLEN", "list"}).starts_with('-'));
+  for (const unsigned other : {1U, 2U}) cluster_->block(leader, (leader + other) % 3);
+  EXPECT_TRUE(cluster_->run(leader, {"LLEN", "list"}).starts_with('-'));
 }
 
 TEST_F(OneProtocol, ALeaseEndsBeforeAnotherNodeIsElected) {
   start(3, {}, {.membership = MembershipKind::gossip});
-  const unsigned first = cluster_->coordinator_of(0, "key");
+  const unsigned first = cluster_->leader_of(0, "key");
   const uint16_t slot = cluster_->slot_of("key");
   const auto is_leased = [&] {
     const uint64_t now_us = cluster_->node(first).shards()[0].loop->clock().latest_us();

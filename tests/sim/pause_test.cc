@@ -1,5 +1,5 @@
-// A coordinator that stood still while others took over: what reached it meanwhile is done to what
-// the key is now, not to what it was.
+// A leader that stood still while others took over: what reached it meanwhile is done to what the
+// key is now, not to what it was.
 #include <algorithm>
 #include <gtest/gtest.h>
 #include <memory>
@@ -18,38 +18,38 @@ using redis::kOk;
 
 constexpr uint64_t kSeeds = 5;
 
-// Three nodes, of which the coordinator of a key stands still.
-class PausedCoordinator {
+// Three nodes, of which the leader of a key stands still.
+class PausedLeader {
  public:
-  explicit PausedCoordinator(uint64_t seed) : cluster_(seed, 3, {}, {.delay = {50, 3000}}) {
+  explicit PausedLeader(uint64_t seed) : cluster_(seed, 3, {}, {.delay = {50, 3000}}) {
     cluster_.start();
     cluster_.world().run_for(5 * kSecond);
-    paused_ = cluster_.coordinator_of(0, kKey);
+    paused_ = cluster_.leader_of(0, kKey);
     other_ = (paused_ + 1) % 3;
   }
 
   std::string run(const redis::Words& words) { return cluster_.run(other_, words); }
-  // To the coordinator, before it stands still.
+  // To the leader, before it stands still.
   std::shared_ptr<redis::Wire> send_there(const redis::Words& words) {
     auto wire = cluster_.connect(paused_);
     SimNode::send(*wire, redis::encode_request(words));
     cluster_.world().run_for(100 * kMs);
     return wire;
   }
-  // Stops the coordinator with the command on its way to it, from a client and through another
-  // node, until others have taken over.
+  // Stops the leader with the command on its way to it, from a client and through another node,
+  // until others have taken over.
   void pause(const redis::Words& late) {
     cluster_.pause(paused_, 2 * kSecond);
     for (const unsigned through : {paused_, other_}) {
       late_.push_back(cluster_.connect(through));
       SimNode::send(*late_.back(), redis::encode_request(late));
     }
-    while (cluster_.coordinator_of(other_, kKey) == paused_) cluster_.world().run_for(10 * kMs);
+    while (cluster_.leader_of(other_, kKey) == paused_) cluster_.world().run_for(10 * kMs);
   }
-  // Until it coordinates the key again and the late commands were answered.
+  // Until it leads the key again and the late commands were answered.
   void resume() {
     cluster_.world().run_for(5 * kSecond);
-    ASSERT_EQ(cluster_.coordinator_of(other_, kKey), paused_);
+    ASSERT_EQ(cluster_.leader_of(other_, kKey), paused_);
     for (const auto& late : late_) ASSERT_NE(late->to_client, "");
   }
   std::string reply_of_paused_node() const { return late_[0]->to_client; }
@@ -68,7 +68,7 @@ TEST(Pause, LateAppendKeepsWhatOthersAppended) {
   const auto [first, count] = Seeds::from_environment(kSeeds);
   for (uint64_t seed = first; seed < first + count; ++seed) {
     SCOPED_TRACE(seed);
-    PausedCoordinator cluster(seed);
+    PausedLeader cluster(seed);
     ASSERT_EQ(cluster.run({"APPEND", cluster.kKey, "a"}), integer(1));
     cluster.pause({"APPEND", cluster.kKey, "z"});
     const std::string after_b = cluster.run({"APPEND", cluster.kKey, "b"});
@@ -89,7 +89,7 @@ TEST(Pause, WhoWaitsThereGetsWhatWasPushedElsewhere) {
   const auto [first, count] = Seeds::from_environment(kSeeds);
   for (uint64_t seed = first; seed < first + count; ++seed) {
     SCOPED_TRACE(seed);
-    PausedCoordinator cluster(seed);
+    PausedLeader cluster(seed);
     const auto waiting = cluster.send_there({"BLPOP", cluster.kKey, "0"});
     cluster.pause({"EXISTS", "other"});
     ASSERT_EQ(cluster.run({"LPUSH", cluster.kKey, "job"}), integer(1));
@@ -103,7 +103,7 @@ TEST(Pause, LateSetNxLeavesTheLockToItsHolder) {
   const auto [first, count] = Seeds::from_environment(kSeeds);
   for (uint64_t seed = first; seed < first + count; ++seed) {
     SCOPED_TRACE(seed);
-    PausedCoordinator cluster(seed);
+    PausedLeader cluster(seed);
     cluster.pause({"SET", cluster.kKey, "late", "NX"});
     // The other node sends its late request again, which may then come first.
     const bool is_granted = cluster.run({"SET", cluster.kKey, "holder", "NX"}) == kOk;

@@ -20,7 +20,7 @@ using redis::integer;
 using redis::kOk;
 using Requests = std::vector<redis::Words>;
 
-// Node 0 coordinates all keys, and node 1 succeeds it.
+// Node 0 leads all keys, and node 1 succeeds it.
 class PipelineCluster : public SimCluster {
  public:
   PipelineCluster(uint64_t seed, Delay delay) : SimCluster(seed, 3, {}, {.delay = delay}) {
@@ -57,7 +57,7 @@ std::vector<int> logged_numbers(SimCluster& cluster, unsigned node) {
   return numbers;
 }
 
-TEST(Pipelines, TakeOneRoundTripToTheCoordinator) {
+TEST(Pipelines, TakeOneRoundTripToTheLeader) {
   PipelineCluster cluster(1, {2 * kMs, 2 * kMs});
   const auto duration_us = [&](SimClient& client, const Requests& requests) {
     const uint64_t begin_us = cluster.world().now_us();
@@ -166,14 +166,14 @@ TEST(Pipelines, KeepTheirOrderWhileTheOtherNodeLeaves) {
   }
 }
 
-TEST(Pipelines, KeepTheirOrderWhenTheCoordinatorChanges) {
+TEST(Pipelines, KeepTheirOrderWhenTheLeaderChanges) {
   constexpr int kWrites = 400;
   const Seeds seeds = Seeds::from_environment(16);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     PipelineCluster cluster(seed, {100, 3 * kMs});
     SimClient client(cluster, 1 + seed % 2);
-    // The coordinator crashes, and later takes its slots back while requests are in flight.
+    // The leader crashes, and later takes its slots back while requests are in flight.
     for (int i = 0; i < kWrites; ++i) {
       client.send(logging_write(i));
       cluster.world().run_for(i < kWrites / 4 ? 300 : 10 * kMs);
@@ -285,7 +285,7 @@ TEST_F(PipelinesAcrossGroups, TakeAFewRoundTrips) {
 TEST_F(PipelinesAcrossGroups, OfAClusterClientTakeOneRoundTrip) {
   start(4, {2 * kMs, 2 * kMs});
   Requests requests = for_each_key("INCR", 1500);
-  std::erase_if(requests, [&](auto& words) { return cluster_->coordinator_of(0, words[1]) != 0; });
+  std::erase_if(requests, [&](auto& words) { return cluster_->leader_of(0, words[1]) != 0; });
   SimClient client(*cluster_, 0);
   duration_us(client, requests);
   duration_us(client, requests);

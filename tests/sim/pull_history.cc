@@ -225,7 +225,7 @@ class PullHistory {
     const auto key = object::Key::of(name.name, name.db, store(node).shape().hash_seed);
     bool done = false;
     shard(node).loop->post([&] {
-      shard(node).coordinator->when_ready(key, [&](const runtime::Status& status) {
+      shard(node).scheduler->when_ready(key, [&](const runtime::Status& status) {
         status ? use(store(node), key) : fail(status.error().message);
         done = true;
       });

@@ -27,11 +27,11 @@ class OwnQuorums : public testing::Test {
     cluster_.world().run_for(3 * kSecond);
   }
   std::string run(unsigned node, const redis::Words& words) { return cluster_.run(node, words); }
-  // A key that the node coordinates.
+  // A key that the node leads.
   std::string key_of(unsigned node) {
     for (int i = 0;; ++i) {
       const std::string key = "key-" + std::to_string(i);
-      if (cluster_.coordinator_of(0, key) == node) return key;
+      if (cluster_.leader_of(0, key) == node) return key;
     }
   }
   bool holds(unsigned node, const std::string& key) {
@@ -94,7 +94,7 @@ TEST(QuorumsOfAll, AgreeOnKeysThatExpiredDuringACut) {
   }
 }
 
-// Through the coordinator of the key and through others: 9 pairs.
+// Through the leader of the key and through others: 9 pairs.
 TEST_F(OwnQuorums, AWriteWaitsForAsManyCopiesAsItAskedFor) {
   for (unsigned through = 0; through < 3; ++through) {
     for (unsigned home = 0; home < 3; ++home) {

@@ -14,7 +14,7 @@ namespace {
 
 class ReadLeases : public ::testing::Test {
  protected:
-  static constexpr unsigned kCoordinator = LeasedRegister::kCoordinator;
+  static constexpr unsigned kLeader = LeasedRegister::kLeader;
   static constexpr unsigned kHolder = LeasedRegister::kHolder;
 
   void SetUp() override {
@@ -38,7 +38,7 @@ TEST_F(ReadLeases, LetAReplicaAnswerForEveryTypeWithoutOtherNodes) {
       {"SET", key("string"), "v", "EX", "100"}, {"HSET", key("hash"), "f", "v"},
       {"RPUSH", key("list"), "a", "b"},         {"SADD", key("set"), "a"},
       {"ZADD", key("zset"), "1", "a"},          {"XADD", key("stream"), "1-1", "f", "v"}};
-  for (const redis::Words& write : writes) ASSERT_NE(run(kCoordinator, write).front(), '-');
+  for (const redis::Words& write : writes) ASSERT_NE(run(kLeader, write).front(), '-');
   const std::vector<redis::Words> reads = {{"GET", key("string")},
                                            {"HGETALL", key("hash")},
                                            {"LRANGE", key("list"), "0", "-1"},
@@ -49,15 +49,15 @@ TEST_F(ReadLeases, LetAReplicaAnswerForEveryTypeWithoutOtherNodes) {
                                            {"EXISTS", key("hash"), key("list")}};
   std::vector<std::string> expected;
   expected.reserve(reads.size());
-  for (const redis::Words& read : reads) expected.push_back(run(kCoordinator, read));
+  for (const redis::Words& read : reads) expected.push_back(run(kLeader, read));
   history_.run_for(10 * kMs);
-  history_.cluster().part({kHolder}, {kCoordinator, LeasedRegister::kThird});
+  history_.cluster().part({kHolder}, {kLeader, LeasedRegister::kThird});
   for (size_t i = 0; i < reads.size(); ++i) EXPECT_EQ(run(kHolder, reads[i]), expected[i]);
 }
 
 TEST_F(ReadLeases, SurviveWritesToOtherKeysOfTheSlot) {
   const uint64_t quorum_reads = history_.shard(kHolder).stats().reads;
-  history_.add_writer(kCoordinator);
+  history_.add_writer(kLeader);
   history_.run_for(kSecond);
   const std::string before = run(kHolder, {"INFO", "stats"});
   const auto forwarded = [](const std::string& info) {
@@ -67,11 +67,11 @@ TEST_F(ReadLeases, SurviveWritesToOtherKeysOfTheSlot) {
   EXPECT_EQ(run(kHolder, {"GET", key("other")}), "$-1\r\n");
   EXPECT_EQ(forwarded(run(kHolder, {"INFO", "stats"})), forwarded(before));
   EXPECT_EQ(history_.shard(kHolder).stats().reads, quorum_reads);
-  EXPECT_EQ(history_.shard(kCoordinator).stats().read_lease_revocations, 0U);
+  EXPECT_EQ(history_.shard(kLeader).stats().read_lease_revocations, 0U);
 }
 
 TEST_F(ReadLeases, DelayWritesOnceWhenAHolderIsPaused) {
-  history_.add_writer(kCoordinator);
+  history_.add_writer(kLeader);
   history_.cluster().node(kHolder).shards()[0].loop->stand_still_until(
       history_.cluster().world().now_us() + kSecond);
   history_.run_for(2 * kSecond);
@@ -80,7 +80,7 @@ TEST_F(ReadLeases, DelayWritesOnceWhenAHolderIsPaused) {
 }
 
 TEST_F(ReadLeases, AreRefusedToASlowReplicaUntilItRecovers) {
-  history_.add_writer(kCoordinator);
+  history_.add_writer(kLeader);
   history_.cluster().set_delay(kHolder, {25 * kMs, 25 * kMs});
   history_.run_for(4 * kSecond);
   EXPECT_GT(history_.write_delay_us(), 0U);
@@ -95,17 +95,17 @@ TEST_F(ReadLeases, ShowNoHalfOfAWriteAfterAReadRepair) {
   SimCluster& cluster = history_.cluster();
   const std::string first = key("first");
   int number = 100;  // The register's key has a lower number, and the first key's slot.
-  while (cluster.coordinator_of(0, key_of(number)) != kCoordinator) ++number;
+  while (cluster.leader_of(0, key_of(number)) != kLeader) ++number;
   const std::string second = key_of(number);
-  cluster.block(kCoordinator, kHolder);
-  SimClient(cluster, kCoordinator).send({{"MSET", first, "new", second, "new"}});
+  cluster.block(kLeader, kHolder);
+  SimClient(cluster, kLeader).send({{"MSET", first, "new", second, "new"}});
   cluster.world().run_for(20 * kMs);
-  cluster.block(LeasedRegister::kThird, kCoordinator);
+  cluster.block(LeasedRegister::kThird, kLeader);
   ASSERT_EQ(run(LeasedRegister::kThird, {"GET", first}), redis::bulk("new"));
   SimClient reader(cluster, kHolder);
   reader.send({{"GET", second}});
   cluster.world().run_for(20 * kMs);
-  cluster.unblock(kCoordinator, kHolder);
+  cluster.unblock(kLeader, kHolder);
   EXPECT_EQ(reader.replies().at(0), redis::bulk("new"));
 }
 
@@ -113,38 +113,38 @@ TEST_F(ReadLeases, AreGivenBackWhenDisabled) {
   history_.shard(kHolder).replica_reads().set_enabled(false);
   history_.run_for(150 * kMs);
   EXPECT_EQ(held_slots(), 0U);
-  EXPECT_EQ(history_.shard(kCoordinator).replica_reads().grants().holders(), 0U);
+  EXPECT_EQ(history_.shard(kLeader).replica_reads().grants().holders(), 0U);
 }
 
-TEST_F(ReadLeases, AreNotGrantedByADisabledCoordinator) {
-  history_.shard(kCoordinator).replica_reads().set_enabled(false);
+TEST_F(ReadLeases, AreNotGrantedByADisabledLeader) {
+  history_.shard(kLeader).replica_reads().set_enabled(false);
   history_.run_for(300 * kMs);
   EXPECT_EQ(held_slots(), 0U);
 }
 
 TEST_F(ReadLeases, EndWhenAReplicaServesNoReads) {
   history_.cluster().world().run_for(6 * kSecond);
-  EXPECT_EQ(history_.shard(kCoordinator).replica_reads().grants().holders(), 0U);
+  EXPECT_EQ(history_.shard(kLeader).replica_reads().grants().holders(), 0U);
 }
 
 TEST_F(ReadLeases, ShowAWriteWithALowerQuorum) {
   history_.cluster().set_delay(kHolder, {5 * kMs, 5 * kMs});
-  ASSERT_EQ(run(kCoordinator, {"DYN.QUORUM", "W", "1"}), redis::kOk);
-  ASSERT_EQ(run(kCoordinator, {"SET", key("a"), "v"}), redis::kOk);
+  ASSERT_EQ(run(kLeader, {"DYN.QUORUM", "W", "1"}), redis::kOk);
+  ASSERT_EQ(run(kLeader, {"SET", key("a"), "v"}), redis::kOk);
   EXPECT_EQ(run(kHolder, {"GET", key("a")}), redis::bulk("v"));
 }
 
 TEST_F(ReadLeases, ShowAFlush) {
-  ASSERT_EQ(run(kCoordinator, {"SET", key("a"), "v"}), redis::kOk);
-  ASSERT_EQ(run(kCoordinator, {"FLUSHALL"}), redis::kOk);
+  ASSERT_EQ(run(kLeader, {"SET", key("a"), "v"}), redis::kOk);
+  ASSERT_EQ(run(kLeader, {"FLUSHALL"}), redis::kOk);
   EXPECT_EQ(run(kHolder, {"GET", key("a")}), "$-1\r\n");
   history_.await_leases(kHolder);
 }
 
-TEST_F(ReadLeases, LeaveExpiryToTheClockOfTheCoordinator) {
-  ASSERT_EQ(run(kCoordinator, {"SET", key("a"), "v", "PX", "2000"}), redis::kOk);
-  ASSERT_NE(run(kCoordinator, {"HSET", key("h"), "f", "v"}).front(), '-');
-  ASSERT_NE(run(kCoordinator, {"HPEXPIRE", key("h"), "2000", "FIELDS", "1", "f"}).front(), '-');
+TEST_F(ReadLeases, LeaveExpiryToTheClockOfTheLeader) {
+  ASSERT_EQ(run(kLeader, {"SET", key("a"), "v", "PX", "2000"}), redis::kOk);
+  ASSERT_NE(run(kLeader, {"HSET", key("h"), "f", "v"}).front(), '-');
+  ASSERT_NE(run(kLeader, {"HPEXPIRE", key("h"), "2000", "FIELDS", "1", "f"}).front(), '-');
   history_.run_for(10 * kMs);
   history_.cluster().world().set_wall_offset_ms(history_.cluster().node(kHolder).number(), 5000);
   EXPECT_EQ(run(kHolder, {"GET", key("a")}), redis::bulk("v"));
@@ -152,15 +152,15 @@ TEST_F(ReadLeases, LeaveExpiryToTheClockOfTheCoordinator) {
 }
 
 // Each node orders the fields of a large hash by its own hash seed.
-TEST_F(ReadLeases, LeaveCursorsAndTheOrderOfFieldsToTheCoordinator) {
+TEST_F(ReadLeases, LeaveCursorsAndTheOrderOfFieldsToTheLeader) {
   redis::Words fill = {"HSET", key("h")};
   for (int i = 0; i < 300; ++i)
     fill.insert(fill.end(), {key_of(i), std::string(100, 'v') + key_of(i)});
-  ASSERT_EQ(run(kCoordinator, fill), redis::integer(300));
+  ASSERT_EQ(run(kLeader, fill), redis::integer(300));
   history_.run_for(10 * kMs);
   for (const redis::Words& read :
        {redis::Words{"HSCAN", key("h"), "0"}, {"HKEYS", key("h")}, {"HVALS", key("h")}}) {
-    EXPECT_EQ(run(kHolder, read), run(kCoordinator, read)) << read[0];
+    EXPECT_EQ(run(kHolder, read), run(kLeader, read)) << read[0];
   }
 }
 
@@ -177,8 +177,8 @@ TEST(ReadLeaseRules, QuorumReadsWaitForHolders) {
 }
 TEST(ReadLeaseRules, LeasesExpire) { expect_no_violation(cut_off_a_holder); }
 TEST(ReadLeaseRules, ASlowHolderLosesItsLease) { expect_no_violation(slow_down_a_holder); }
-TEST(ReadLeaseRules, AMergeAtTheCoordinatorRevokesLeases) {
-  expect_no_violation(repair_only_the_coordinator);
+TEST(ReadLeaseRules, AMergeAtTheLeaderRevokesLeases) {
+  expect_no_violation(repair_only_the_leader);
 }
 TEST(ReadLeaseRules, AMergeAtAHolderEndsItsLeaseOnTheSlot) {
   expect_no_violation(repair_only_the_holder);
@@ -186,11 +186,11 @@ TEST(ReadLeaseRules, AMergeAtAHolderEndsItsLeaseOnTheSlot) {
 TEST(ReadLeaseRules, AStaleReplicaCatchesUpBeforeItReads) {
   expect_no_violation(lease_to_a_stale_replica);
 }
-TEST(ReadLeaseRules, LeasesOutliveARestartOfTheCoordinator) {
-  expect_no_violation(restart_the_coordinator_beyond_its_holder);
+TEST(ReadLeaseRules, LeasesOutliveARestartOfTheLeader) {
+  expect_no_violation(restart_the_leader_beyond_its_holder);
 }
-TEST(ReadLeaseRules, ACoordinatorsLeaseOutlivesARestartOfItsVoter) {
-  expect_no_violation(restart_the_voter_of_a_coordinator_lease);
+TEST(ReadLeaseRules, ALeadersLeaseOutlivesARestartOfItsVoter) {
+  expect_no_violation(restart_the_voter_of_a_leader_lease);
 }
 TEST(ReadLeaseRules, TransactionsAreWholeAtHolders) {
   expect_no_violation(commit_transactions_past_holders);

@@ -1,4 +1,4 @@
-// cluster-enabled yes: clients are sent to the key's coordinator, as by Redis Cluster.
+// cluster-enabled yes: clients are sent to the key's leader, as by Redis Cluster.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
@@ -30,7 +30,7 @@ class Redirections : public testing::Test {
   std::string key_of(unsigned node) {
     for (int i = 0;; ++i) {
       const std::string key = "key-" + std::to_string(i);
-      if (cluster_.coordinator_of(0, key) == node) return key;
+      if (cluster_.leader_of(0, key) == node) return key;
     }
   }
   std::string run(unsigned node, const redis::Words& words) { return cluster_.run(node, words); }
@@ -40,10 +40,10 @@ class Redirections : public testing::Test {
   }
 
   SimCluster cluster_{51, 3};
-  std::string key_;  // that the last node coordinates
+  std::string key_;  // that the last node leads
 };
 
-TEST_F(Redirections, NameTheCoordinator) {
+TEST_F(Redirections, NameTheLeader) {
   EXPECT_EQ(run(0, {"SET", key_, "v"}), moved());
   EXPECT_EQ(run(1, {"GET", key_}), moved());
   EXPECT_EQ(run(2, {"SET", key_, "v"}), kOk);
@@ -60,7 +60,7 @@ TEST_F(Redirections, LeaveEachNodeItsOwnKeys) {
   std::vector<std::string> all;
   for (int i = 0; i < 60; ++i) {
     const std::string key = "key:" + std::to_string(i);
-    ASSERT_EQ(run(cluster_.coordinator_of(0, key), {"SET", key, "v"}), kOk);
+    ASSERT_EQ(run(cluster_.leader_of(0, key), {"SET", key, "v"}), kOk);
     all.push_back(key);
   }
   std::vector<std::string> listed, scanned;
@@ -109,11 +109,11 @@ TEST_F(Redirections, KeepTheOrderOfReplies) {
   EXPECT_EQ(wire->to_client, replies);
 }
 
-TEST_F(Redirections, EndWhenTheCoordinatorIsAway) {
+TEST_F(Redirections, EndWhenTheLeaderIsAway) {
   ASSERT_EQ(run(2, {"SET", key_, "v"}), kOk);
   cluster_.crash(2);
   cluster_.world().run_for(3 * kSecond);
-  const unsigned next = cluster_.coordinator_of(0, key_);
+  const unsigned next = cluster_.leader_of(0, key_);
   ASSERT_NE(next, 2U);
   EXPECT_EQ(run(next, {"GET", key_}), bulk("v"));
   EXPECT_EQ(run(next, {"SET", key_, "w"}), kOk);

@@ -179,8 +179,8 @@ TEST(Regions, ARowThatOneReplicaHasLostIsNotRemovedElsewhere) {
   ASSERT_EQ(regions.run(0, "DYN.WAIT 1 1000"), ":1\r\n");
   regions[1].crash(0);
   regions.run(0, "SET {t}new v");
-  const unsigned coordinator = regions[0].coordinator_of(0, "{t}");
-  SimNode& node = regions[0].node(coordinator);
+  const unsigned leader = regions[0].leader_of(0, "{t}");
+  SimNode& node = regions[0].node(leader);
   node.shards()[0].store->checkpoint([] {});
   regions.world().run_for(2 * kSecond);
   const auto key = object::Key::of("{t}lost", 0, node.shards()[0].store->shape().hash_seed);
@@ -188,8 +188,8 @@ TEST(Regions, ARowThatOneReplicaHasLostIsNotRemovedElsewhere) {
     const auto rows = node.rows().begin_write().value();
     ASSERT_TRUE(rows->erase({key.slot, key.db, key.hash}) && rows->commit());
   }
-  regions[0].crash(coordinator);
-  regions[0].start(coordinator);
+  regions[0].crash(leader);
+  regions[0].start(leader);
   regions.world().run_for(3 * kSecond);
   regions[1].start(0);
   ASSERT_TRUE(regions.settle());

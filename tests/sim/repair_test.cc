@@ -282,7 +282,7 @@ TEST_F(RepairTest, AFewMissedChangesBringTheirKeysAlone) {
   cluster().part({2}, {0, 1});
   pass(1'000'000);
   ASSERT_EQ(cluster().run(0, {"SET", names_[3], "w"}), redis::kOk);
-  const unsigned from = cluster().coordinator_of(0, names_[3]);
+  const unsigned from = cluster().leader_of(0, names_[3]);
   const uint64_t sent = part(from).source().statistics().states_sent;
   // What was held back may come first.
   cluster().heal();
@@ -302,7 +302,7 @@ TEST_F(RepairTest, ASettledSlotHasWhatTheOthersHave) {
   ASSERT_NO_FATAL_FAILURE(start(4, 3));
   use(1, 8);
   const uint16_t slot = *slots_.begin();
-  const unsigned away = cluster().coordinator_of(0, names_[0]), other = (away + 1) % 3;
+  const unsigned away = cluster().leader_of(0, names_[0]), other = (away + 1) % 3;
   cluster().part({away}, {other, (away + 2) % 3});
   pass(3'000'000);
   for (const std::string& name : names_) {
@@ -337,7 +337,7 @@ TEST_F(RepairTest, ADamagedRowAtTheSourceProvesNothing) {
   for (const std::string& name : names_) {
     ASSERT_EQ(cluster().run(0, {"SET", name, std::string(800, 'v')}), redis::kOk);
   }
-  const unsigned from = cluster().coordinator_of(0, names_[0]);
+  const unsigned from = cluster().leader_of(0, names_[0]);
   ASSERT_NO_FATAL_FAILURE(squeeze(from));
   cluster().node(from).rows().faults().damaged.insert(
       {slot, 0, cluster().node(from).key(names_[7]).hash});
@@ -363,7 +363,7 @@ TEST_F(RepairTest, ADamagedRowOfARecentChangeProvesNothing) {
   ASSERT_NO_FATAL_FAILURE(start(6, 3));
   use(1, 2);
   const uint16_t slot = *slots_.begin();
-  const unsigned from = cluster().coordinator_of(0, names_[0]), away = (from + 1) % 3;
+  const unsigned from = cluster().leader_of(0, names_[0]), away = (from + 1) % 3;
   cluster().part({away}, {from, (from + 2) % 3});
   pass(1'000'000);
   for (const std::string& name : names_) {
@@ -394,7 +394,7 @@ class WalkTest : public RepairTest {
     for (const std::string& name : names_) {
       ASSERT_EQ(cluster().run(0, {"SET", name, std::string(200, 'v')}), redis::kOk);
     }
-    from_ = cluster().coordinator_of(0, names_[0]);
+    from_ = cluster().leader_of(0, names_[0]);
     ASSERT_NO_FATAL_FAILURE(squeeze(from_));
     cluster().heal();
     pull(away, from_, *slots_.begin(), [this](const runtime::Status& status) {

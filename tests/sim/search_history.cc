@@ -180,8 +180,8 @@ std::string search_at_a_distant_holder(uint64_t seed) {
   cluster.set_up({.coordinators = cluster::Coordinators::single});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
-  const unsigned coordinator = cluster.coordinator_of(0, "key"), holder = (coordinator + 1) % 3;
-  cluster.run(coordinator, {"FT.CREATE", "i", "SCHEMA", "version", "NUMERIC"});
+  const unsigned leader = cluster.leader_of(0, "key"), holder = (leader + 1) % 3;
+  cluster.run(leader, {"FT.CREATE", "i", "SCHEMA", "version", "NUMERIC"});
   cluster.set_delay(holder, {4 * kMs, 4 * kMs});
   const redis::Words count{"FT.SEARCH", "i", "*", "LIMIT", "0", "0"};
   for (int i = 0; i < 200; ++i) {
@@ -189,7 +189,7 @@ std::string search_at_a_distant_holder(uint64_t seed) {
     cluster.world().run_for(10 * kMs);
   }
   for (int keys = 1; keys <= 20; ++keys) {
-    cluster.run(coordinator, {"HSET", std::to_string(keys), "version", "1"});
+    cluster.run(leader, {"HSET", std::to_string(keys), "version", "1"});
     const std::string reply = cluster.run(holder, count);
     if (reply != fmt::format("*1\r\n:{}\r\n", keys))
       return fmt::format("of {} keys, a search finds {}", keys, reply);

@@ -6,7 +6,7 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
-#include "sim/deposed_coordinator.h"
+#include "sim/deposed_leader.h"
 #include "simulator/fault_schedule.h"
 #include "simulator/seeds.h"
 #include "simulator/sim_client.h"
@@ -71,11 +71,11 @@ TEST_F(SharedDefinitions, AreNotChangedAgainWhenTheirTransactionAborts) {
   for (uint64_t delay_us = 5 * kMs; delay_us < 20 * kMs; delay_us += 5 * kMs) {
     SimCluster cluster(1, 3, {}, {.delay = {2 * kMs, 2 * kMs}});
     start_gossiping(cluster);
-    const unsigned coordinator = cluster.coordinator_of(0, "a");
-    SimClient client(cluster, (coordinator + 1) % 3);
+    const unsigned leader = cluster.leader_of(0, "a");
+    SimClient client(cluster, (leader + 1) % 3);
     client.send({{"MULTI"}, load, {"INCR", "a"}, {"EXEC"}});
     cluster.world().run_for(delay_us);
-    cluster.crash(coordinator);
+    cluster.crash(leader);
     EXPECT_THAT(client.replies().back(),
                 testing::AnyOf(redis::array({bulk("shop"), integer(1)}), StartsWith("-UNCERTAIN")));
   }

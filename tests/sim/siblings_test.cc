@@ -104,7 +104,7 @@ TEST_F(Siblings, OfTwoSidesStayUntilSomebodyWhoHasSeenThemWrites) {
 }
 
 // What a client saw on one side says nothing to the other, which has never heard of it.
-TEST_F(Siblings, AContextCoversNoMoreThanTheCoordinatorKnows) {
+TEST_F(Siblings, AContextCoversNoMoreThanTheLeaderKnows) {
   const std::string before = put(0, "k", "", "before");
   wait_s(1);
   part();

@@ -87,7 +87,7 @@ class SingleCommit : public ClusterSetupFixture, public testing::WithParamInterf
     ASSERT_EQ(state(), bulk(after));
     for (uint64_t moment = 1; moment < 2 * kMoments && !HasFailure(); ++moment) {
       fill();
-      const unsigned victim = moment % 2 == 0 ? 0 : cluster_.coordinator_of(0, "live");
+      const unsigned victim = moment % 2 == 0 ? 0 : cluster_.leader_of(0, "live");
       SimClient client(cluster_, 0);
       client.send(requests);
       expect_whole_values(victim, duration_us * moment / (2 * kMoments), integer(live));
@@ -252,7 +252,7 @@ TEST_P(SingleCommit, ShowsItsSeriesToItsQueriesByLabel) {
     return table.concat(seen, ' '))";
   for (const char* const name : {"gone", "old"})
     ASSERT_EQ(cluster_.run(0, {"TS.ADD", name, "1", "1", "LABELS", "kind", "x"}), integer(1));
-  const unsigned victim = cluster_.coordinator_of(0, "a");
+  const unsigned victim = cluster_.leader_of(0, "a");
   SimClient(cluster_, victim).send({{"EVAL", kScript, "1", "a", "1000000"}});
   cluster_.world().run_for(200 * kMs);
   cluster_.crash(victim);

@@ -1,5 +1,5 @@
-// With `coordinators single`, one of three nodes coordinates all keys and runs every write as a
-// lone node does.
+// With `coordinators single`, one of three nodes leads all keys and runs every write as a lone node
+// does.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <set>
@@ -32,9 +32,9 @@ class SingleCoordinator : public ClusterSetupFixture {
     cluster_.start();
     cluster_.world().run_for(5 * kSecond);
   }
-  std::set<unsigned> coordinators(unsigned seen_by = 0) {
+  std::set<unsigned> leaders(unsigned seen_by = 0) {
     std::set<unsigned> nodes;
-    for (int i = 0; i < 200; ++i) nodes.insert(cluster_.coordinator_of(seen_by, key_of(i)));
+    for (int i = 0; i < 200; ++i) nodes.insert(cluster_.leader_of(seen_by, key_of(i)));
     return nodes;
   }
   // The requests between nodes that a pipeline causes through node 0. The fewest of several runs
@@ -64,19 +64,18 @@ class SingleCoordinator : public ClusterSetupFixture {
 
 TEST_F(SingleCoordinator, IsTheLiveNodeWithTheHighestPriority) {
   start({.membership = MembershipKind::gossip, .coordinators = cluster::Coordinators::single});
-  for (unsigned node = 0; node < 3; ++node)
-    EXPECT_THAT(coordinators(node), testing::ElementsAre(1));
+  for (unsigned node = 0; node < 3; ++node) EXPECT_THAT(leaders(node), testing::ElementsAre(1));
   EXPECT_THAT(cluster_.run(0, {"INFO", "quorum"}), testing::HasSubstr("coordinators:single"));
   EXPECT_EQ(cluster_.run(0, {"MSET", "a", "1", "b", "1"}), kOk);
 
   cluster_.crash(1);
   cluster_.world().run_for(5 * kSecond);
-  EXPECT_THAT(coordinators(), testing::ElementsAre(2));
+  EXPECT_THAT(leaders(), testing::ElementsAre(2));
   EXPECT_EQ(cluster_.run(0, {"DEL", "a", "b"}), integer(2));
 
   cluster_.start(1);
   cluster_.world().run_for(35 * kSecond);
-  EXPECT_THAT(coordinators(), testing::ElementsAre(1));
+  EXPECT_THAT(leaders(), testing::ElementsAre(1));
   EXPECT_EQ(cluster_.run(1, {"EXISTS", "a", "b"}), integer(0));
 }
 
@@ -87,13 +86,13 @@ TEST_F(SingleCoordinator, YieldsToTheRingWhileThereAreMoreMembersThanReplicas) {
   cluster_.join(3);
   ASSERT_TRUE(world.run_until([&] { return cluster_.joined(3); }, world.now_us() + 60 * kSecond));
   world.run_for(kSecond);
-  EXPECT_EQ(coordinators().size(), 4U);
+  EXPECT_EQ(leaders().size(), 4U);
   EXPECT_EQ(cluster_.run(3, {"INCR", "a"}), integer(2));
 
   cluster_.leave(3);
   ASSERT_TRUE(world.run_until([&] { return cluster_.left(3); }, world.now_us() + 60 * kSecond));
   world.run_for(kSecond);
-  EXPECT_THAT(coordinators(), testing::ElementsAre(1));
+  EXPECT_THAT(leaders(), testing::ElementsAre(1));
   EXPECT_EQ(cluster_.run(0, {"MGET", "a", "b"}), redis::array({bulk("2"), bulk("2")}));
 }
 

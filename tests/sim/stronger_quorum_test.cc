@@ -43,10 +43,10 @@ class StrongerQuorum : public ClusterSetupFixture {
     for (int key = 0; key < kKeys; ++key) reply += redis::bulk(std::to_string(value));
     return reply;
   }
-  // Returns a key that the node coordinates.
+  // Returns a key that the node leads.
   std::string key_at(unsigned node) {
     int key = 0;
-    while (cluster_.coordinator_of(0, key_of(key)) != node) ++key;
+    while (cluster_.leader_of(0, key_of(key)) != node) ++key;
     return key_of(key);
   }
 

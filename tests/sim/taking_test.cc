@@ -33,7 +33,7 @@ TEST(ClusterTaking, ABurstOfJobsWakesOneWaiterForEachInOrder) {
   cluster.world().run_for(3 * kSecond);
   for (unsigned through = 0; through < 3; ++through) {
     const std::string queue = key_of(0) + "{" + key_of(0) + "}" + std::to_string(through);
-    const unsigned owner = cluster.coordinator_of(0, queue);
+    const unsigned owner = cluster.leader_of(0, queue);
     std::vector<std::shared_ptr<redis::Wire>> waiters;
     for (int i = 0; i < kWaiters; ++i) {
       waiters.push_back(cluster.connect(through));

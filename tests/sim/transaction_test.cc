@@ -35,7 +35,7 @@ class ClusterTransactions : public testing::Test {
   SimCluster cluster_{1, 3};
 };
 
-TEST_F(ClusterTransactions, RunWhereTheirKeysAreCoordinated) {
+TEST_F(ClusterTransactions, RunWhereTheirKeysAreLed) {
   for (unsigned node = 0; node < 3; ++node) {
     EXPECT_EQ(run_all(node, {{"MULTI"},
                              {"INCR", "a{t}"},
@@ -73,7 +73,7 @@ TEST_F(ClusterTransactions, FindAllKeysThatAreOnDisk) {
     cluster_.world().run_for(5 * kSecond);
     store.settings().memory_bytes_max = store.memory_bytes() - 5 * kBytes / 2;
   }
-  cluster_.set_delay(cluster_.coordinator_of(0, "a{t}"), {30'000, 40'000});
+  cluster_.set_delay(cluster_.leader_of(0, "a{t}"), {30'000, 40'000});
   for (unsigned round = 0; round < 6; ++round) {
     cluster_.world().run_for(kSecond);
     for (uint64_t us = 0; us < 900'000; us += 10'000) {  // others are served meanwhile

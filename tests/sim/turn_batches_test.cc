@@ -1,4 +1,4 @@
-// Requests of different connections that reach a coordinator in one turn share a run, and still
+// Requests of different connections that reach a leader in one turn share a run, and still
 // end independently of each other.
 #include "quorate/dispatch/routing/turn_batches.h"
 
@@ -19,7 +19,7 @@
 namespace quorate::sim {
 namespace {
 
-// The parameter is the node that the clients connect to. Node 0 coordinates all their keys.
+// The parameter is the node that the clients connect to. Node 0 leads all their keys.
 class SharedRuns : public testing::TestWithParam<unsigned> {
  protected:
   using Client = std::shared_ptr<redis::Wire>;
@@ -28,7 +28,7 @@ class SharedRuns : public testing::TestWithParam<unsigned> {
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(3 * kSecond);
     for (int i = 0; keys_.size() < 3; ++i) {
-      if (cluster_.coordinator_of(0, key_of(i)) == 0) keys_.push_back(key_of(i));
+      if (cluster_.leader_of(0, key_of(i)) == 0) keys_.push_back(key_of(i));
     }
   }
 
@@ -49,7 +49,7 @@ class SharedRuns : public testing::TestWithParam<unsigned> {
 
   void lock(const std::string& key, bool locked) {
     const uint64_t id = cluster_.node(0).key(key).id();
-    shard(0).loop->post([&lock_table = shard(0).coordinator->lock_table(), id, locked] {
+    shard(0).loop->post([&lock_table = shard(0).scheduler->lock_table(), id, locked] {
       locked ? lock_table.keep({id}) : lock_table.unlock({id});
     });
     cluster_.world().run_for(100 * kMs);
@@ -61,7 +61,7 @@ class SharedRuns : public testing::TestWithParam<unsigned> {
   std::vector<std::string> keys_;
 };
 
-INSTANTIATE_TEST_SUITE_P(CoordinatorAndOtherNode, SharedRuns, testing::Values(0U, 1U));
+INSTANTIATE_TEST_SUITE_P(LeaderAndOtherNode, SharedRuns, testing::Values(0U, 1U));
 
 TEST_P(SharedRuns, ALockedKeyDelaysOnlyTheClientsThatUseIt) {
   lock(keys_[0], true);

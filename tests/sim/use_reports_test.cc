@@ -180,7 +180,7 @@ TEST_F(KeyUses, EveryKeyIsReportedOncePerPeriodUnderLoad) {
   for (int round = 0; round < 9; ++round) write_new_keys();
   std::vector<redis::Words> reads;
   for (int key = 0; key < written_; ++key) {
-    if (cluster_.coordinator_of(0, key_of(key)) == 1) reads.push_back({"GET", key_of(key)});
+    if (cluster_.leader_of(0, key_of(key)) == 1) reads.push_back({"GET", key_of(key)});
   }
   pipeline(0, {{"READONLY"}}, {});  // The reads then stay at node 0, even without a lease.
   const auto reported_after = [&](uint64_t idle_us) {

@@ -27,7 +27,7 @@ class Waiting : public testing::Test {
   std::string key_of(unsigned node) {
     for (int i = 0;; ++i) {
       const std::string key = "key-" + std::to_string(i);
-      if (cluster_.coordinator_of(0, key) == node) return key;
+      if (cluster_.leader_of(0, key) == node) return key;
     }
   }
   uint64_t now_us() { return cluster_.world().now_us(); }
@@ -82,7 +82,7 @@ TEST_F(Waiting, EndsWhenAReplicaHasCaughtUp) {
   EXPECT_EQ(run(0, {"WAIT", "0", "0"}), integer(2));
 }
 
-TEST_F(Waiting, ForACoordinatorThatIsGone) {
+TEST_F(Waiting, ForALeaderThatIsGone) {
   const std::string key = key_of(0);
   ASSERT_EQ(run(1, {"SET", key, "v"}), kOk);
   cluster_.crash(0);

@@ -25,7 +25,7 @@ class WorkInFlight : public testing::Test {
     cluster_.options().store.memory_bytes_max = 32 * kBudgetBytes;
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(3 * kSecond);
-    leader_ = cluster_.coordinator_of(0, "key");
+    leader_ = cluster_.leader_of(0, "key");
     cluster_.set_delay(leader_, {5 * kMs, 5 * kMs});
   }
   redis::SessionTable& sessions(unsigned node) {
@@ -68,7 +68,7 @@ TEST_F(WorkInFlight, IsBoundedAtAFollower) {
   expect_little_memory((leader_ + 1) % 3);
 }
 
-TEST_F(WorkInFlight, IsBoundedAtTheCoordinator) {
+TEST_F(WorkInFlight, IsBoundedAtTheLeader) {
   send_pipelines(leader_, {set_});
   expect_little_memory(leader_);
 }

@@ -208,7 +208,7 @@ TEST_P(WriteConflicts, DelRemovesAnExpiredCollectionThatTheOtherSideHasProlonged
 TEST_P(WriteConflicts, AGroupWithoutReadersDoesNotMakeATrimmedStreamGrow) {
   run(0, kNewGroup);
   for (int i = 0; i < 100; ++i) run(0, "XADD K MAXLEN 5 * v 1");
-  const storage::Entry* const entry = cluster_.node(cluster_.coordinator_of(0, "key")).find("key");
+  const storage::Entry* const entry = cluster_.node(cluster_.leader_of(0, "key")).find("key");
   EXPECT_LT(entry->collection()->size(), 15U);
 }
 

@@ -25,7 +25,7 @@ class WrongClock : public ClusterSetupFixture,
     for (int i = 0; i < kSessions; ++i) {
       ASSERT_EQ(cluster_.run(0, {"SET", key_of(i), "data", "EX", "1800"}), redis::kOk);
     }
-    node_ = cluster_.coordinator_of(0, key_of(0));
+    node_ = cluster_.leader_of(0, key_of(0));
   }
   void set_clock(unsigned node, int64_t offset_ms) {
     cluster_.world().set_wall_offset_ms(cluster_.node(node).number(), offset_ms);
@@ -41,13 +41,13 @@ class WrongClock : public ClusterSetupFixture,
     for (unsigned node = 0; node < 3; ++node) {
       EXPECT_THAT(cluster_.run(node, {"INFO", "quorum"}),
                   testing::HasSubstr(node == wrong ? "clock_wrong:1" : "clock_wrong:0"));
-      EXPECT_NE(cluster_.coordinator_of(node, key_of(0)), wrong);
+      EXPECT_NE(cluster_.leader_of(node, key_of(0)), wrong);
     }
   }
 
   static constexpr unsigned kNoNode = 3;
   SimCluster cluster_{9, 3, {}, {.delay = {100, 500}}};
-  unsigned node_ = 0;  // the coordinator of the first session
+  unsigned node_ = 0;  // the leader of the first session
 };
 
 TEST_P(WrongClock, LosesNoKeyAfterAStepForward) {
@@ -88,7 +88,7 @@ TEST_P(WrongClock, IsTheOneThatHasRestartedIfTwoDisagree) {
   cluster_.start(node_);
   cluster_.world().run_for(6 * kSecond);
   EXPECT_THAT(cluster_.run(node_, {"INFO", "quorum"}), testing::HasSubstr("clock_wrong:1"));
-  EXPECT_EQ(cluster_.coordinator_of(node_, key_of(0)), (node_ + 2) % 3);
+  EXPECT_EQ(cluster_.leader_of(node_, key_of(0)), (node_ + 2) % 3);
 }
 
 TEST_P(WrongClock, DropsNoDocumentFromTheIndexOfItsReplica) {

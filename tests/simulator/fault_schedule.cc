@@ -48,9 +48,8 @@ unsigned FaultSchedule::choose_victim() {
   for (;;) {
     const auto any = static_cast<unsigned>(below(cluster_.size()));
     if (!is_member(any)) continue;
-    const bool knows_coordinator = cluster_.node(any).view() != nullptr && cluster_.joined(any);
-    const unsigned victim =
-        below(4) == 0 || !knows_coordinator ? any : cluster_.coordinator_of(any, key_);
+    const bool knows_leader = cluster_.node(any).view() != nullptr && cluster_.joined(any);
+    const unsigned victim = below(4) == 0 || !knows_leader ? any : cluster_.leader_of(any, key_);
     if (is_member(victim)) return victim;
   }
 }

@@ -1,6 +1,6 @@
 // FaultSchedule injects one random fault after another into a cluster with real gossip, mostly into
-// the node that coordinates. Two schedules on one cluster make faults overlap, so that majorities
-// are lost and elections are interrupted.
+// the node that leads. Two schedules on one cluster make faults overlap, so that majorities are
+// lost and elections are interrupted.
 //
 // Thread: the simulator's one. The cluster and the random numbers outlive it.
 #pragma once
@@ -20,7 +20,7 @@ namespace quorate::sim {
 
 class FaultSchedule {
  public:
-  // The coordinator of `key` is the usual victim.
+  // The leader of `key` is the usual victim.
   FaultSchedule(SimCluster& cluster, runtime::Random& random, std::string key);
 
   // Makes some crashes end with an older copy of the node's disk. The node then forgets writes that

@@ -160,7 +160,7 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   settings.is_persistent = config.is_persistent;
   if (config.holds_data_format) settings.data_format = cluster::kLastReleaseFormat;
   for (SimNode::Shard& shard : own.shards())
-    settings.disk_waits.push_back(&shard.coordinator->disk_waits());
+    settings.disk_waits.push_back(&shard.scheduler->disk_waits());
   for (unsigned seed = 0; seed < config.founders; ++seed) {
     settings.seeds.push_back({SimNetwork::ip(parts_.nodes[seed]->number()), SimNode::kPeerPort});
   }

@@ -132,9 +132,9 @@ std::shared_ptr<redis::Wire> SimCluster::connect_to_next_shard(unsigned i) {
   return nodes_[i]->connect(next_shards_[i]++ % options_.shards);
 }
 
-unsigned SimCluster::coordinator_of(unsigned i, std::string_view key) {
+unsigned SimCluster::leader_of(unsigned i, std::string_view key) {
   const cluster::ClusterView& view = *nodes_[i]->view();
-  const object::NodeId& id = view.member(view.coordinator(slot_of(key))).id;
+  const object::NodeId& id = view.member(view.leader(slot_of(key))).id;
   const auto found =
       std::ranges::find(nodes_, id, [](const auto& node) { return node->identity().node; });
   return static_cast<unsigned>(found - nodes_.begin());

@@ -117,8 +117,8 @@ class SimCluster {
   // Connects a client to each of the node's shards in turn.
   std::shared_ptr<redis::Wire> connect_to_next_shard(unsigned i);
 
-  // Where the node believes that the key's slot is coordinated.
-  unsigned coordinator_of(unsigned i, std::string_view key);
+  // Where the node believes that the key's slot is led.
+  unsigned leader_of(unsigned i, std::string_view key);
   uint16_t slot_of(std::string_view key) { return object::key_slot(key); }
 
  private:

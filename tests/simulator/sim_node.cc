@@ -62,7 +62,7 @@ void SimNode::tear_down() {
     shard.cluster.reset();
     shard.tls_connector.reset();
     shard.connector.reset();
-    shard.coordinator.reset();
+    shard.scheduler.reset();
     shard.store.reset();
   }
   io_changes_.reset();
@@ -90,7 +90,7 @@ void SimNode::pause(uint64_t us) {
 void SimNode::hang_writes(uint64_t us) {
   for (Shard& shard : shards_) {
     shard.loop->stand_still_until(world_.now_us() + us);
-    shard.coordinator->disk_waits().write.begin(UINT64_MAX, 0);
+    shard.scheduler->disk_waits().write.begin(UINT64_MAX, 0);
   }
 }
 
@@ -252,7 +252,7 @@ runtime::Status SimNode::open_identity(const Options& options) {
 
 runtime::Status SimNode::open_shards(const Options& options) {
   const object::ActorId actor = *identity_.actors.find(identity_.actor());
-  std::vector<coordinator::ShardCoordinator*> coordinators;
+  std::vector<coordinator::ShardScheduler*> schedulers;
   std::vector<redis::ShardEngine*> engines;
   const auto shares = std::make_shared<storage::MemoryShares>(options.shards);
   for (unsigned i = 0; i < options.shards; ++i) {
@@ -269,26 +269,26 @@ runtime::Status SimNode::open_shards(const Options& options) {
                                    compressor_.get()},
         storage::ShardStore::Shape{i, options.shards, kDatabases, actor, identity_.hash_seed},
         options.store);
-    shard.coordinator = std::make_unique<coordinator::ShardCoordinator>(*shard.loop, *shard.store,
-                                                                        identity_.actors);
-    shard.coordinator->set_syncs_always(options.policy == storage::SyncPolicy::always);
+    shard.scheduler =
+        std::make_unique<coordinator::ShardScheduler>(*shard.loop, *shard.store, identity_.actors);
+    shard.scheduler->set_syncs_always(options.policy == storage::SyncPolicy::always);
     redis::EngineSettings settings;
     settings.databases = kDatabases;
     settings.region = options.region;
     settings.key_event_classes = options.key_event_classes;
     shard.assembly = std::make_unique<server::ShardAssembly>(
-        redis::ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_,
+        redis::ShardEngine::Parts{*shard.loop, *shard.random, *shard.scheduler, commands_,
                                   *control_},
         i, settings);
     shard.engine = &shard.assembly->engine();
     if (network_ != nullptr) join_network(shard, i, options);
-    coordinators.push_back(shard.coordinator.get());
+    schedulers.push_back(shard.scheduler.get());
     shard.assembly->set_cluster(redis::cluster_of_one(control_->server.node_id));
     engines.push_back(shard.engine);
     shards_.push_back(std::move(shard));
   }
   for (Shard& shard : shards_) {
-    shard.coordinator->connect(coordinators);
+    shard.scheduler->connect(schedulers);
     shard.engine->connect(engines);
   }
   return {};
@@ -323,7 +323,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
     if (control_plane_ != nullptr) control_plane_->on_silent(node);
   };
   shard.cluster = std::make_unique<coordinator::ShardCluster>(
-      coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.coordinator,
+      coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.scheduler,
                                        identity_.actors, *this},
       settings);
   shard.cluster->replica_reads().set_enabled(options.read_leases);

@@ -1,11 +1,11 @@
 // SimNode: one whole node on virtual time, with a disk that can fail and a power plug.
 //
 // The same parts that server::Node joins: identity, journals on a simulated disk, rows in a real
-// LMDB environment in memory, cold reader, and per shard store, coordinator and engine;
-// journal-sync, checkpoint and cold reads run on simulated workers. It lives several lives: start()
-// recovers what the last one left; a crash ends it at once, stop_cleanly() in order. A power loss
-// takes what the disk had not synced; a committed transaction of the rows stays. Thread: the
-// simulator's one. The world outlives it.
+// LMDB environment in memory, cold reader, and per shard store, scheduler and engine; journal-sync,
+// checkpoint and cold reads run on simulated workers. It lives several lives: start() recovers what
+// the last one left; a crash ends it at once, stop_cleanly() in order. A power loss takes what the
+// disk had not synced; a committed transaction of the rows stays. Thread: the simulator's one. The
+// world outlives it.
 #pragma once
 
 #include <map>
@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "quorate/cluster/node_identity.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/relay_worker.h"
@@ -48,7 +48,7 @@ class SimNode : private coordinator::ActorDirectory {
     // In a network.
     coordinator::ReplicatorSettings replicator;
     coordinator::QuorumReadSettings reads;
-    bool settles = true;  // slots that the node coordinates
+    bool settles = true;  // slots that the node leads
     bool read_leases = true;
     // TLS between nodes. It needs one shard and no gossip, because a simulated TLS connection
     // cannot move to another loop.
@@ -69,7 +69,7 @@ class SimNode : private coordinator::ActorDirectory {
     std::unique_ptr<SimLoop> loop;
     std::unique_ptr<runtime::Random> random;
     std::unique_ptr<storage::ShardStore> store;
-    std::unique_ptr<coordinator::ShardCoordinator> coordinator;
+    std::unique_ptr<coordinator::ShardScheduler> scheduler;
     std::unique_ptr<runtime::Connector> connector;       // in a network …
     std::unique_ptr<runtime::Connector> tls_connector;   // … with TLS
     std::unique_ptr<coordinator::ShardCluster> cluster;  // … only

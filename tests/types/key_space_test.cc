@@ -20,7 +20,7 @@ using Touch = KeySpace::Touch;
 // Parameter: whether there are replicas.
 class KeySpaceTest : public testing::TestWithParam<bool> {
  protected:
-  KeySpace& keys() { return rig_.shards[0].coordinator->keys(); }
+  KeySpace& keys() { return rig_.shards[0].scheduler->keys(); }
   KeyRef open() { return keys().open(key_); }
   std::string text() {
     std::string scratch;
@@ -109,7 +109,7 @@ TEST_P(KeySpaceTest, IncrementRefusesAndChangesNothing) {
 
 class LocalKeySpaceTest : public testing::Test {
  protected:
-  KeySpace& keys() { return rig_.shards[0].coordinator->keys(); }
+  KeySpace& keys() { return rig_.shards[0].scheduler->keys(); }
   storage::ShardStore& store() { return *rig_.shards[0].store; }
   void put(std::string_view name, std::string_view value, uint64_t expiry_ms = 0) {
     KeyRef ref = keys().open(rig_.key(name));

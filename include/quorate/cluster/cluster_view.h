@@ -4,7 +4,7 @@
 // The control thread builds a view from the member list and from the liveness that gossip reports,
 // and shares it by pointer. members() lists the current members, beginning with those on the ring
 // in the ring's order, so a Ring::Place is an index into it. The ring alone decides which nodes
-// replicate a slot. Their order and their liveness decide which of them is the coordinator.
+// replicate a slot. Their order and their liveness decide which of them is the leader.
 //
 // The configuration decides about the ring. During a move there are two, the active one and the
 // next or previous one (docs/internals/membership.md, "Moves").
@@ -133,7 +133,7 @@ class ClusterView {
   const Watermarks* watermarks() const { return watermarks_.get(); }
 
   const Configuration& configuration() const { return *configuration_; }
-  // The active ring, which decides where reads go and who coordinates a slot.
+  // The active ring, which decides where reads go and who leads a slot.
   const Ring& ring() const { return *ring_; }
   bool is_moving() const { return other_ != nullptr; }
   // Whether a move is in its second stage: the active ring is already the final one, and its groups
@@ -174,9 +174,9 @@ class ClusterView {
   // The value of the directive `coordinators` that the active placement has.
   Coordinators coordinators() const { return configuration_->active.coordinators; }
   // Whether `coordinators single` is in effect, so that all slots have the same preference list.
-  bool has_one_coordinator() const { return !common_list_.empty(); }
+  bool has_one_leader() const { return !common_list_.empty(); }
 
-  // Whether the groups elect their coordinators (docs/internals/elections.md). A lone node needs no
+  // Whether the groups elect their leaders (docs/internals/elections.md). A lone node needs no
   // election.
   bool has_elections() const { return has_elections_; }
   // Whether a write with the cluster's W needs a term, because W is a majority.
@@ -188,7 +188,7 @@ class ClusterView {
   // The groups of the previous ring during a handover, and otherwise null.
   const SlotGroups* closing_groups() const { return closing_groups_.get(); }
   // Returns the replica that closes the group of the previous ring that begins with this slot. That
-  // is the one that would coordinate it, or kNobody if all are given up.
+  // is the one that would lead it, or kNobody if all are given up.
   Place closer(uint16_t first_slot) const;
   // Returns the ID of the slot's group, or 0 unless may_discard_writes().
   GroupId group_of(uint16_t slot) const { return may_discard_writes() ? groups_->of(slot).id : 0; }
@@ -197,7 +197,7 @@ class ClusterView {
 
   // The slot's replicas on the active ring, in order of preference and regardless of liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
-    return has_one_coordinator() ? std::span(common_list_) : ring_->preference_list(slot);
+    return has_one_leader() ? std::span(common_list_) : ring_->preference_list(slot);
   }
   // The slot's previous replicas during a handover, and otherwise nothing.
   std::span<const Place> other_list(uint16_t slot) const {
@@ -228,21 +228,21 @@ class ClusterView {
   std::span<const Range> ranges() const { return layout_->ranges; }
   // The number of healthy members in the slot's preference list.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
-  // The slot's coordinator: the first member of the preference list that has the best liveness in
-  // that list. With elections, that is the list of the group's first slot, and the learners of a
+  // The slot's leader: the first member of the preference list that has the best liveness in that
+  // list. With elections, that is the list of the group's first slot, and the learners of a
   // handover and members on probation come last. Returns kNobody if no member owns slots.
-  Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
-  bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
-  bool self_coordinates(const object::SlotSet& slots) const;
-  object::SlotSet self_coordinated() const {
-    return self_ < coordinated_.size() ? coordinated_[self_] : object::SlotSet();
+  Place leader(uint16_t slot) const { return leaders_[slot]; }
+  bool self_leads(uint16_t slot) const { return leaders_[slot] == self_; }
+  bool self_leads(const object::SlotSet& slots) const;
+  object::SlotSet self_led_slots() const {
+    return self_ < led_slots_.size() ? led_slots_[self_] : object::SlotSet();
   }
-  // The slots that each member on the ring coordinates, by its place.
-  std::span<const object::SlotSet> coordinated_slots() const { return coordinated_; }
+  // The slots that each member on the ring leads, by its place.
+  std::span<const object::SlotSet> led_slots() const { return led_slots_; }
   // Sloppy quorum with hinted handoff: returns the members that serve reads and writes of a sloppy
   // key while its slot has fewer healthy replicas than R or W. These are up to N healthy members,
-  // the slot's own replicas first and then the stand-ins. The first one coordinates. The result is
-  // empty in all other cases, and during a handover.
+  // the slot's own replicas first and then the stand-ins. The first one leads. The result is empty
+  // in all other cases, and during a handover.
   std::span<const Place> stand_ins(const object::Key& key) const {
     if (stand_ins_.empty()) [[likely]]
       return {};
@@ -301,7 +301,7 @@ class ClusterView {
   std::shared_ptr<const Ring> ring_;
   std::shared_ptr<const OtherRing> other_;  // null except during a move
   object::NodeId incumbent_{};
-  std::vector<Place> common_list_;  // empty unless has_one_coordinator()
+  std::vector<Place> common_list_;  // empty unless has_one_leader()
   std::shared_ptr<const SlotGroups> groups_, closing_groups_;
   std::shared_ptr<const Layout> layout_;
   bool has_elections_ = false;
@@ -318,8 +318,8 @@ class ClusterView {
   Promotion promotion_ = Promotion::none;
   LeftOut left_out_;
   std::optional<LoadState> load_;
-  std::array<Place, object::kSlots> coordinators_{};
-  std::vector<object::SlotSet> coordinated_;
+  std::array<Place, object::kSlots> leaders_{};
+  std::vector<object::SlotSet> led_slots_;
   std::array<uint8_t, object::kSlots> healthy_replicas_{};
   // N entries per slot, padded with kNobody. Empty if no slot has stand-ins.
   std::vector<Place> stand_ins_;

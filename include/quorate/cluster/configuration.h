@@ -46,7 +46,7 @@ struct Placement {
   Coordinators coordinators = Coordinators::spread;
 
   // Whether `coordinators single` is in effect, which needs every member to hold all slots.
-  bool has_one_coordinator() const {
+  bool has_one_leader() const {
     return coordinators == Coordinators::single && members.size() <= quorum.replicas;
   }
   // Returns null if the node is not on this ring.

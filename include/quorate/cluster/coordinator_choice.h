@@ -1,5 +1,5 @@
-// These functions read and write the cluster settings that decide which replica coordinates a slot
-// (docs/internals/cluster.md, "Groups and their coordinators").
+// These functions read and write the cluster settings that decide which replica leads a slot
+// (docs/internals/cluster.md, "Groups and their leaders").
 //
 // Thread: pure functions.
 #pragma once
@@ -16,8 +16,8 @@ namespace quorate::cluster {
 
 // The values of the directive `coordinators`.
 enum class Coordinators : uint8_t {
-  spread,  // The ring decides, so each member coordinates a share of the slots.
-  single,  // One member coordinates all slots, while there are no more members than replicas.
+  spread,  // The ring decides, so each member leads a share of the slots.
+  single,  // One member leads all slots, while there are no more members than replicas.
 };
 inline constexpr Coordinators kDefaultCoordinators = Coordinators::single;
 inline constexpr std::string_view kCoordinatorsDirective = "coordinators";
@@ -41,8 +41,7 @@ bool is_on_probation(const MemberList& members, const object::NodeId& node);
 Setting probation_setting(const MemberList& members, const object::NodeId& node, bool is_on,
                           const object::NodeId& writer);
 
-// What a member announces for the choice of a single coordinator, and for that coordinator's
-// eviction.
+// What a member announces for the choice of a single leader, and for that leader's eviction.
 struct Candidacy {
   uint32_t priority = 1;                              // The member with the highest comes first.
   uint64_t memory_bytes_max = 0, disk_bytes_max = 0;  // 0 means no limit.

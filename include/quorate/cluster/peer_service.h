@@ -23,14 +23,14 @@ enum class PeerService : uint8_t {
   pull_slot = 4,
   // Replicator tells a replica that has missed changes to catch up. CatchUp handles it.
   catch_up = 5,
-  // A client's node sends a command about all keys, such as KEYS, to the coordinator of some slots.
+  // A client's node sends a command about all keys, such as KEYS, to the leader of some slots.
   // serve_slot_requests() handles it.
   slot_command = 8,
   // A node that runs WAIT requests the number of replicas that have another node's changes.
   // CopyWaits handles it.
   count_copies = 12,
-  // A blocked client's node registers with a key's coordinator, and the coordinator wakes it.
-  // PeerKeyWaits handles both directions.
+  // A blocked client's node registers with a key's leader, and the leader wakes it. PeerKeyWaits
+  // handles both directions.
   key_wait = 14,
   // A client's node sends a command that runs on every node, such as SCRIPT LOAD.
   // serve_node_requests() handles it.
@@ -43,16 +43,15 @@ enum class PeerService : uint8_t {
   transaction_step = 17,
   // A replica compares the digests of a slot with another replica. SlotComparison handles it.
   compare_slot = 19,
-  // A node that finds a commit record on its disk asks whether the transaction's coordinator has
-  // one. RecoveredTransactions handles it.
+  // A node that finds a commit record on its disk asks whether the transaction coordinator has one.
+  // RecoveredTransactions handles it.
   transaction_record = 20,
   // A node that serves a Redis replica fetches the changes of slots that it does not store.
   // ChangeFeeds handles it.
   change_feed = 21,
-  // A replica requests, renews or releases a read lease at a coordinator. ReadLeaseGrantor handles
-  // it.
+  // A replica requests, renews or releases a read lease at a leader. ReadLeaseGrantor handles it.
   read_lease = 30,
-  // A coordinator notifies a holder of a read lease of a commit or a revocation.
+  // A leader notifies a holder of a read lease of a commit or a revocation.
   // ReadLeaseHolder handles it.
   read_lease_notice = 31,
   // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it.
@@ -77,18 +76,18 @@ enum class PeerService : uint8_t {
   // A node forwards the request of another region, or sends one of its own about the links (bulk
   // lane). RegionRouter handles it.
   region = 55,
-  // A client's node forwards a batch of a connection's requests to the coordinator of their keys.
+  // A client's node forwards a batch of a connection's requests to the leader of their keys.
   // PeerRequests handles it.
   forward_batch = 56,
   // A node looks for the target of CLIENT TRACKING REDIRECT, or sends it an invalidation.
   // RedirectTargets handles it.
   redirected_invalidation = 57,
-  // A candidate requests a vote, a coordinator has its term installed, or a node requests access to
+  // A candidate requests a vote, a leader has its term installed, or a node requests access to
   // uncommitted keys. Elections handles it.
   election = 58,
-  // An elected coordinator sends the changes of a turn. ChangeReceiver handles it.
+  // An elected leader sends the changes of a turn. ChangeReceiver handles it.
   replicate_turn = 59,
-  // Like forward_batch, for an elected coordinator, which records a receipt. PeerRequests
+  // Like forward_batch, for an elected leader, which records a receipt. PeerRequests
   // handles it.
   forward_with_receipt = 60,
   // A node that reads a key compares it with another replica. QuorumReads handles it.
@@ -102,12 +101,12 @@ enum class PeerService : uint8_t {
   // A node proposes a change of users, functions, indexes or directives.
   // serve_shared_definitions() handles it.
   shared_definitions = 64,
-  // A coordinator renews or releases the leases of its terms. TermLeases handles it.
+  // A leader renews or releases the leases of its terms. TermLeases handles it.
   term_lease = 65,
   // Shard 0 sends Pub/Sub messages and keyspace events. Broadcast handles it.
   messages = 66,
-  // A client's node parks a blocking command at the coordinator of its keys, which reports when it
-  // has run. PopParking handles both directions.
+  // A client's node parks a blocking command at the leader of its keys, which reports when it has
+  // run. PopParking handles both directions.
   parked_pop = 67,
   // A node that changes the colocation rules has the others take a step. RuleChanges handles it.
   colocation = 68,
@@ -121,7 +120,7 @@ enum class PeerService : uint8_t {
   interest_lease = 71,
   // That member is about to want others, too. Broadcast handles it.
   interest_revocation = 72,
-  // A full replica asks a coordinator to evict keys. EvictionRequests handles it.
+  // A full replica asks a leader to evict keys. EvictionRequests handles it.
   eviction_request = 73,
   // A transaction coordinator asks which keys a branch has changed. TransactionParticipant handles
   // it.

@@ -1,8 +1,8 @@
-// SlotGroups divides the slots into groups, each of which elects its own coordinator
+// SlotGroups divides the slots into groups, each of which elects its own leader
 // (docs/internals/elections.md, "Groups").
 //
 // A group has the slots with the same replicas and the same first replica, or all slots if the
-// cluster has one coordinator. Its ID is a hash of its slots, its replicas and the configuration's
+// cluster has one leader. Its ID is a hash of its slots, its replicas and the configuration's
 // generation, so each move replaces all groups. Thread: any, since the object is immutable.
 #pragma once
 
@@ -25,7 +25,7 @@ class SlotGroups {
     uint16_t first_slot = 0;
   };
 
-  SlotGroups(const Ring& ring, bool has_one_coordinator, uint64_t generation);
+  SlotGroups(const Ring& ring, bool has_one_leader, uint64_t generation);
 
   std::span<const Group> all() const { return groups_; }
   const Group& of(uint16_t slot) const { return groups_[index_of_slot_[slot]]; }

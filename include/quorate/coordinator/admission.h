@@ -4,7 +4,7 @@
 // admit() checks each key, waits for whatever is missing, and checks again until nothing is:
 //
 //   replicas do not keep up (writes)            wait for the send window, in order of arrival
-//   another node coordinates, too few replicas  refuse (writes)
+//   another node leads, too few replicas        refuse (writes)
 //   read leases are being revoked               wait until they have ended
 //   the key is on disk or locked                load it, or wait for the lock
 //   its row is damaged                          refuse, and fetch the slot from other replicas
@@ -28,7 +28,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/replication/catch_up.h"
@@ -69,7 +69,7 @@ class Admission {
     to_reply,
   };
   struct Parts {
-    ShardCoordinator& coordinator;
+    ShardScheduler& scheduler;
     Replicator& replicator;
     QuorumReads& reads;
     SettledSlots& settled;
@@ -103,11 +103,11 @@ class Admission {
   // Calls `run` when the command may run or is refused, possibly at once. REQUIRES: the keys belong
   // to this shard, and their names stay valid until then.
   void admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
-             ShardCoordinator::Run run);
+             ShardScheduler::Run run);
   // Starts the disk loads and quorum reads of a pipelined command early, so that they overlap with
   // those of earlier commands. The caller later passes the ticket to admit(), or drops it.
   TicketRef look_ahead(std::span<const object::Key> keys, Need need, QuorumChoice own);
-  void admit(const TicketRef& ticket, ShardCoordinator::Run run);
+  void admit(const TicketRef& ticket, ShardScheduler::Run run);
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
   // Whether a write must wait, so that the key never has uncommitted changes of both kinds: strict
@@ -133,9 +133,9 @@ class Admission {
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
       "the coordinator of some slots is still catching up with their replicas";
-  // Whether this shard has a coordinator lease or a read lease on each of its slots, and so has
-  // every acknowledged change of them. It may also have changes that have not committed yet.
-  // Missing read leases are requested.
+  // Whether this shard has a leader lease or a read lease on each of its slots, and so has every
+  // acknowledged change of them. It may also have changes that have not committed yet. Missing read
+  // leases are requested.
   bool leases_all_slots();
 
   // Moves the slot to the front of the catch-up queue, because a command waits for it.
@@ -172,7 +172,7 @@ class Admission {
   uint64_t now_us() const;
   bool trusts_clock() const { return view_->trusts(clock_); }
   bool is_closed() const { return closed_ || !trusts_clock(); }
-  bool belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const;
+  bool belongs_to_leader(const Ticket& ticket, const object::Key& key) const;
   bool lease_counts(const object::Key& key) const;
   bool is_collection(const object::Key& key) const;
   bool has_expired(const object::Key& key) const;

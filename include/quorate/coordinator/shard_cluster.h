@@ -21,7 +21,7 @@
 #include "quorate/coordinator/admission.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/reads/use_reports.h"
@@ -47,7 +47,7 @@ class ShardCluster final : private cluster::PeerDirectory {
     runtime::Loop& loop;
     runtime::Connector& connector;
     runtime::Random& random;
-    ShardCoordinator& coordinator;
+    ShardScheduler& scheduler;
     const object::ActorTable& actors;
     ActorDirectory& directory;
   };
@@ -141,7 +141,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Records that this node has started from an older copy of its data directory. `synced` is called
   // once that record is on disk.
   void note_restore(runtime::Task synced);
-  // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
+  // Sends the turn's peer requests. Call it after ShardScheduler::end_turn().
   void end_turn();
 
   Admission& admission() { return admission_; }
@@ -209,7 +209,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   void report_liveness();
   void set_joining(bool joining);
   bool recovers_transactions();
-  bool has_finished_coordinating();
+  bool has_finished_leading();
   bool claim(uint16_t slot);
   void settle(uint16_t slot, repair::SlotPuller::Done done);
   // Returns the healthy nodes among `holders`, except this node.
@@ -221,7 +221,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Drops or renews the connections to members whose health has changed since the previous view.
   void apply_health_changes(const cluster::ClusterView& before);
 
-  ShardCoordinator& coordinator_;
+  ShardScheduler& scheduler_;
   const unsigned shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   const std::function<void(const object::NodeId& node)> on_silent_;

@@ -5,8 +5,8 @@
 // shared by all shards. For each slot they list first the first healthy member of its preference
 // list, to which clients should send commands.
 //
-// Cluster clients give each node one role. So a single coordinator is shown as a master with
-// replicas, and with several coordinators a node that redirects clients lists no replicas.
+// Cluster clients give each node one role. So a single leader is shown as a master with replicas,
+// and with several leaders a node that redirects clients lists no replicas.
 //
 // Thread: any. Getting a reply takes a mutex, which no data command does. Source: Redis 7.2
 // cluster.c.

@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/engine/availability.h"
 #include "quorate/engine/client_state.h"
@@ -87,7 +87,7 @@ class ShardEngine {
   struct Parts {
     runtime::Loop& loop;
     runtime::Random& random;
-    coordinator::ShardCoordinator& coordinator;
+    coordinator::ShardScheduler& scheduler;
     const CommandTable& commands;
     ServerControl& control;
   };
@@ -161,12 +161,12 @@ class ShardEngine {
     ShardEngine& target = *engines_[shard];
     return {target, target.loop_, &target == this};
   }
-  ShardHandle engine_of(uint16_t slot) const { return engine(coordinator_.shard_of(slot)); }
+  ShardHandle engine_of(uint16_t slot) const { return engine(scheduler_.shard_of(slot)); }
   runtime::Loop& loop() { return loop_; }
   runtime::Random& random() { return random_; }
-  coordinator::ShardCoordinator& coordinator() { return coordinator_; }
-  const coordinator::ShardCoordinator& coordinator() const { return coordinator_; }
-  storage::ShardStore& store() { return coordinator_.store(); }
+  coordinator::ShardScheduler& scheduler() { return scheduler_; }
+  const coordinator::ShardScheduler& scheduler() const { return scheduler_; }
+  storage::ShardStore& store() { return scheduler_.store(); }
   const CommandTable& commands() const { return commands_; }
   ServerControl& control() { return control_; }
   const EngineSettings& settings() const { return settings_; }
@@ -293,7 +293,7 @@ class ShardEngine {
  private:
   runtime::Loop& loop_;
   runtime::Random& random_;
-  coordinator::ShardCoordinator& coordinator_;
+  coordinator::ShardScheduler& scheduler_;
   const CommandTable& commands_;
   ServerControl& control_;
   coordinator::ShardCluster* shard_cluster_ = nullptr;
@@ -357,7 +357,7 @@ void ShardEngine::on_every_shard_async(
           gathering->arrived(i, std::move(result));
         };
         if (shows == Shows::statistics) return loop_.post(std::move(arrive));
-        engine.coordinator_.after_turn(loop_, std::move(arrive));
+        engine.scheduler_.after_turn(loop_, std::move(arrive));
       });
     });
   }

@@ -18,9 +18,9 @@ struct SlotRange {
 };
 
 enum class Listed : uint8_t {
-  everyone,     // the whole preference list, with dead members last
-  reachable,    // without dead members, unless all are dead
-  coordinator,  // only the first of them
+  everyone,   // the whole preference list, with dead members last
+  reachable,  // without dead members, unless all are dead
+  scheduler,  // only the first of them
 };
 
 // Returns the ranges in the order of slots; neighbours with the same members are merged. The result

@@ -1,6 +1,5 @@
-// WrittenSlots records for WAIT which slots a connection has written, for each node that
-// coordinated some of its loose writes. Strict writes pass to each later coordinator, so they need
-// no node.
+// WrittenSlots records for WAIT which slots a connection has written, for each node that led some
+// of its loose writes. Strict writes pass to each later leader, so they need no node.
 //
 // It takes at most 3 KiB for each such node. A slot is first appended to a short list, and only
 // later added to the set. With many connections the sets are not in the core's caches, so updating
@@ -20,8 +19,8 @@ namespace quorate::redis {
 
 class WrittenSlots {
  public:
-  // Stands for whichever node coordinates a slot now.
-  static constexpr object::NodeId kCoordinator{};
+  // Stands for whichever node leads a slot now.
+  static constexpr object::NodeId kLeader{};
 
   class Place {
    public:
@@ -51,7 +50,7 @@ class WrittenSlots {
   };
 
   void note(const std::optional<object::NodeId>& node, uint16_t slot) { place(node).note(slot); }
-  // Records a write that may be in any slot, on any coordinator.
+  // Records a write that may be in any slot, on any leader.
   void note_everywhere() { everywhere_ = true; }
   bool everywhere() const { return everywhere_; }
 

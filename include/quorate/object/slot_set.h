@@ -1,6 +1,6 @@
 // A SlotSet is a subset of the 16384 slots, stored as a bitmap of 2 KiB.
 //
-// Requests between nodes use it to name slots, for example those that a node coordinates. It is
+// Requests between nodes use it to name slots, for example those that a node leads. It is
 // run-length encoded, because a node's slots are mostly adjacent: the number of runs, then for each
 // run the gap before it and its length, all as varints. The encoding is canonical. Thread: a value.
 #pragma once

@@ -50,9 +50,9 @@ struct RegionLinkStats {
 
 struct RegionStats {
   std::map<std::string, RegionLinkStats> links = {};  // by region
-  uint64_t copied_slots = 0;  // coordinated slots of a new region that have their first copy
+  uint64_t copied_slots = 0;  // in a new region, the slots led here that have a first copy
   bool was_written = false;   // known only while the store has no data set
-  bool keeps_hints = false;   // Some writes may not have reached their coordinators.
+  bool keeps_hints = false;   // Some writes may not have reached their leaders.
 
   void add(const RegionStats& other);
   void fields(this auto& self, auto& io) {

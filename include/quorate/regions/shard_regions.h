@@ -3,7 +3,7 @@
 //
 //   sending region                             receiving region
 //   LinkOutbox, LinkAudits                     RegionRouter    on the node that has the connection
-//   RegionLink ── LinkConnection ── DYN.LINK ─> RegionInbox     on the slots' coordinator
+//   RegionLink ── LinkConnection ── DYN.LINK ─> RegionInbox     on the slots' leader
 //   SlotSource <─────────────────────────────── RegionCatchUp   over that region's own link
 //
 // A store that is no region pays one branch per turn. Thread: the shard's.

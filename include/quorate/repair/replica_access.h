@@ -1,5 +1,5 @@
-// ReplicaAccess is the interface through which the repair module uses the coordinator module above
-// it, which applies changes from other nodes.
+// ReplicaAccess is the interface through which the repair module uses the module `coordinator`
+// above it, which applies changes from other nodes.
 //
 // Thread: the shard's.
 #pragma once

@@ -25,7 +25,7 @@ class SlotComparison {
  public:
   // The outcome of comparing some slots.
   struct Report {
-    uint64_t slots = 0, keys = 0;  // slots found equal, and their keys on the coordinator
+    uint64_t slots = 0, keys = 0;  // slots found equal, and their keys on the leader
     uint64_t differing = 0;        // slots that differed, whether or not they are repaired now
     uint64_t left_out = 0;         // slots skipped because they kept changing or a replica was down
 
@@ -40,7 +40,7 @@ class SlotComparison {
   SlotComparison& operator=(const SlotComparison&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
-  // Compares those of the slots that this node coordinates.
+  // Compares those of the slots that this node leads.
   void compare(std::deque<uint16_t> slots, Done done);
   // Returns the totals since the process started.
   const Report& total() const { return total_; }

@@ -25,7 +25,7 @@ struct ClockCheck {
   int64_t offset_ms = 0;  // how far the clock is ahead of that median
   // That of the clock when it was checked. There is none if there is nothing to compare it with.
   std::optional<int64_t> epoch_ms = {};
-  // How far it is behind the latest clock that a coordinator may have. Small lags count as 0.
+  // How far it is behind the latest clock that a leader may have. Small lags count as 0.
   uint64_t lag_ms = 0;
 
   bool holds_for(const Clock& clock) const {

@@ -18,7 +18,7 @@ enum class ErrorCode : uint8_t {
   other,
   // The cluster cannot serve the request.
   try_again,    // It has had no effect, and may succeed soon.
-  unsettled,    // The same, because a new coordinator is still catching up.
+  unsettled,    // The same, because a new leader is still catching up.
   not_leased,   // The same, because a replica has no read lease.
   lacks_links,  // The same, because the command needs keys that it does not name.
   locked,       // The same, because other transactions have locked its keys.

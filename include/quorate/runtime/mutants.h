@@ -31,8 +31,8 @@ enum class Mutant : uint8_t {
   // These affect clusters.
   write_back_removed,         // a read replies without read repair of a stale replica
   reply_before_quorum,        // replies do not wait for other replicas
-  all_slots_assumed_settled,  // a coordinator treats every slot as settled
-  lease_never_expires,        // a coordinator reads locally after its leases have expired
+  all_slots_assumed_settled,  // a leader treats every slot as settled
+  lease_never_expires,        // a leader reads locally after its leases have expired
   committed_when_timed_out,   // a write that timed out is acknowledged as if it had a quorum
   transaction_not_prepared,   // a transaction skips prepare, so one node's part stays on abort
   member_counts_epochs,       // a member chooses its epoch as a lone node does
@@ -51,8 +51,8 @@ enum class Mutant : uint8_t {
   commit_without_holders,       // a write does not wait for the holders
   pending_key_read,             // a holder returns a change that has not committed
   read_lease_never_expires,     // a holder reads after its lease has expired
-  lease_without_clocks,         // a holder does not compare its slot clock with the coordinator's
-  grantor_merges_silently,      // a coordinator merges another node's change, and revokes nothing
+  lease_without_clocks,         // a holder does not compare its slot clock with the leader's
+  grantor_merges_silently,      // a leader merges another node's change, and revokes nothing
   holder_merges_silently,       // a holder merges another node's change, and keeps the slot
   quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
@@ -60,7 +60,7 @@ enum class Mutant : uint8_t {
   no_majority,          // a candidate is elected without a majority
   old_ballot_accepted,  // a replica accepts turns under a lower ballot than it has promised
   gap_accepted,         // a replica accepts a turn although it lacks an uncommitted one before it
-  tail_not_recorded,    // a coordinator does not record the keys of its uncommitted turns
+  tail_not_recorded,    // a leader does not record the keys of its uncommitted turns
   tail_shared,          // anti-entropy and read repair send changes that have not committed
   tail_not_discarded,   // a replica keeps the changes that an election has not adopted
   tail_never_adopted,   // an election discards a tail that may have committed
@@ -70,10 +70,10 @@ enum class Mutant : uint8_t {
   receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
   // These break the rules for power loss and disks, or decide without a term.
-  sent_before_sync,        // under `appendfsync always` a coordinator sends a turn before its sync
+  sent_before_sync,        // under `appendfsync always` a leader sends a turn before its sync
   power_loss_unnoticed,    // a replica that has lost power takes itself for intact
   divergence_kept,         // a replica keeps the turns that a rollback has given up
-  stall_ignored,           // a coordinator whose disk hangs stays healthy
+  stall_ignored,           // a leader whose disk hangs stays healthy
   eviction_without_term,   // a node that is cut off evicts keys
   old_definitions_used,    // a node that was away serves before it has the newest users
   kinds_mixed,             // a loose write does not wait for the strict changes of its key

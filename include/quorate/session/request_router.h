@@ -34,8 +34,8 @@ class RequestRouter {
   Dispatch run_in_cluster(const Request& request);
   // The same for a node that is in no cluster.
   Dispatch run_on_lone_node(const Request& request);
-  // Sends a script that declares no key to the single coordinator, where it can use any key without
-  // locks. REQUIRES: ClusterView::has_one_coordinator().
+  // Sends a script that declares no key to the single leader, where it can use any key without
+  // locks. REQUIRES: ClusterView::has_one_leader().
   Dispatch send_keyless_script(const Request& request);
   // Runs the request as a distributed transaction, and blocks the connection until its reply
   // arrives. With `any_keys` it may use keys that it does not name. REQUIRES: no reply is pending.

@@ -50,7 +50,7 @@ class SnapshotBarrier {
     bool is_optional = false;  // A shard that is unavailable is left out from then on.
   };
 
-  // Returns nothing if a slot has no coordinator.
+  // Returns nothing if a slot has no leader.
   std::optional<std::vector<Plan>> plan() const;
   runtime::Async<SnapshotResponse> prepare(const std::vector<Plan>& plans);
   runtime::Async<SnapshotResponse> capture();

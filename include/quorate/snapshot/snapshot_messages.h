@@ -36,15 +36,15 @@ struct SnapshotRequest {
   // Only the two steps that prepare use the other fields.
   uint64_t pause_us = 0;     // The pause ends by itself after this time.
   bool for_replica = false;  // See DumpFor.
-  // The slots that the receiving node must coordinate, and those whose keys it must return.
-  object::SlotSet coordinated = {}, read = {};
+  // The slots that the receiving node must lead, and those whose keys it must return.
+  object::SlotSet led_slots = {}, read = {};
   // The server for which the keys are encoded. Release 0.14.0 refuses any but the default.
   RdbOrigin origin = {};
 
   bool is_for_restore_point() const { return step == Step::prepare_restore_point; }
   void fields(this auto& self, auto& io) {
     io(wire::up_to(self.step, Step::prepare_restore_point), wire::fixed(self.id),
-       wire::up_to(self.pause_us, kSnapshotPauseMaxUs), self.for_replica, self.coordinated,
+       wire::up_to(self.pause_us, kSnapshotPauseMaxUs), self.for_replica, self.led_slots,
        self.read);
     if (!io.has_more(self.origin != RdbOrigin())) return;
     std::string word = self.origin.word();

@@ -114,14 +114,14 @@ void reply_shared(CommandContext& context, Make make) {
 }
 
 std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
-  // The number of slots, by the liveness of their coordinator.
+  // The number of slots, by the liveness of their leader.
   std::array<unsigned, static_cast<size_t>(cluster::Liveness::dead) + 1> slots{};
-  std::set<ClusterView::Place> coordinators;
+  std::set<ClusterView::Place> leaders;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto place = view.coordinator(static_cast<uint16_t>(slot));
+    const auto place = view.leader(static_cast<uint16_t>(slot));
     if (place == ClusterView::kNobody) continue;
     ++slots[static_cast<size_t>(view.member(place).liveness)];
-    coordinators.insert(place);
+    leaders.insert(place);
   }
   uint32_t epoch = 0;
   for (const auto& node : view.members()) epoch = std::max(epoch, node.epoch);
@@ -138,7 +138,7 @@ std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
       "cluster_stats_messages_sent:{}\r\ncluster_stats_messages_received:{}\r\n"
       "total_cluster_links_buffer_limit_exceeded:0\r\n",
       view.healthy_members() >= needed ? "ok" : "fail", ok + suspected + dead, ok, suspected, dead,
-      view.members().size(), coordinators.size(), epoch, own ? view.member(view.self()).epoch : 0,
+      view.members().size(), leaders.size(), epoch, own ? view.member(view.self()).epoch : 0,
       traffic.messages_sent, traffic.messages_received);
 }
 
@@ -153,7 +153,7 @@ void on_slots_shard(CommandContext& context, uint16_t slot,
         if (!engine.store().shape().owns(slot)) return done({});
         work(engine, std::move(done));
       },
-      [owner = context.engine.coordinator().shard_of(slot), reply = std::move(reply)](
+      [owner = context.engine.scheduler().shard_of(slot), reply = std::move(reply)](
           ReplyWriter& to, const std::vector<Result>& results) { reply(to, results[owner]); });
 }
 

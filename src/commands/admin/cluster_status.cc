@@ -150,7 +150,7 @@ std::vector<std::pair<std::string_view, std::string>> ClusterStatus::summary() c
       {"nodes", nodes_summary(*this)},      {"keys", keys_summary(own().report)},
       {"slots", slots_summary(*this)},      {"disk", disk_summary(*this)},
       {"source", source_summary(source())}, {"backup", backup_summary(backup())}};
-  // Only a cluster with a single coordinator reports one.
+  // Only a cluster with a single leader reports one.
   if (members.size() > 1 && own().report.has("coordinator")) {
     lines.emplace(lines.begin() + 1, "coordinator", own().report.text("coordinator"));
   }

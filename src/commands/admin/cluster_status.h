@@ -58,8 +58,8 @@ struct ClusterStatus {
   uint64_t lag_ms(const MemberReport& member) const;
   std::optional<Source> source() const;
   Backup backup() const;
-  // Returns one line each about the nodes, a single coordinator, the keys, slots, disks, source,
-  // backup and any regions, with its name.
+  // Returns one line each about the nodes, a single leader, the keys, slots, disks, source, backup
+  // and any regions, with its name.
   std::vector<std::pair<std::string_view, std::string>> summary() const;
 };
 

@@ -38,10 +38,9 @@ std::vector<DatabaseStatus> databases_in(const ClusterStatus& status) {
       database.hits += report.number(field, "keyspace_hits");
       database.misses += report.number(field, "keyspace_misses");
       database.evicted_keys += report.number(field, "evicted_keys");
-      // Only a coordinator refuses writes.
-      const bool coordinates =
-          report.number("coordinated_slots") != 0 || status.members.size() == 1;
-      database.refuses_writes |= coordinates && report.number(field, "maxmemory_reached") != 0;
+      // Only a leader refuses writes.
+      const bool leads = report.number("coordinated_slots") != 0 || status.members.size() == 1;
+      database.refuses_writes |= leads && report.number(field, "maxmemory_reached") != 0;
     }
   }
   return all | std::views::values | std::ranges::to<std::vector>();

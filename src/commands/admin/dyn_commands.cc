@@ -59,7 +59,7 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   std::string_view state = entry == nullptr ? "absent" : removed ? "removed" : "value";
   if (!read) state = "unreadable";
   std::string_view role = view.holds(key.slot, view.self()) ? "replica" : "none";
-  if (view.self_coordinates(key.slot)) role = "coordinator";
+  if (view.self_leads(key.slot)) role = "coordinator";
   OutputBuffer out;
   ReplyWriter reply(out, protocol);
   reply.map(entry == nullptr ? 4 : 8);
@@ -68,7 +68,7 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   write_text(reply, "role", role);
   write_text(reply, "state", state);
   if (entry != nullptr) {
-    const object::Actor& writer = *engine.coordinator().keys().actors().actor(entry->dot().actor);
+    const object::Actor& writer = *engine.scheduler().keys().actors().actor(entry->dot().actor);
     size_t values = removed ? 0 : 1;
     if (entry->form() == storage::Form::encoded) {
       values = object::count_values(storage::outline_of(entry->state()));
@@ -219,7 +219,7 @@ void dyn_why_command(CommandContext& context) {
   const object::Key key = origin.placement().key(*name, context.db);
   auto inspect = [report = collect_reports(context), name, key, &origin,
                   protocol = context.request().protocol](ShardEngine& engine) {
-    engine.coordinator().when_ready(
+    engine.scheduler().when_ready(
         key, [report, name, key, &origin, &engine, protocol](const auto& read) {
           origin.loop().post(std::bind_front(report, describe(engine, key, protocol, read)));
         });
@@ -278,16 +278,16 @@ void dyn_ring_command(CommandContext& context) {
 void dyn_preflist_command(CommandContext& context) {
   const ClusterView& view = context.engine.cluster().view();
   const uint16_t slot = context.engine.placement().key(context.args[1], context.db).slot;
-  const auto coordinator = view.coordinator(slot);
+  const auto leader = view.leader(slot);
   const auto list = view.preference_list(slot);
   ReplyWriter& reply = context.reply;
   reply.map(3);
   write_number(reply, "slot", slot);
   reply.bulk("coordinator");
-  if (coordinator == ClusterView::kNobody) {
+  if (leader == ClusterView::kNobody) {
     reply.null();
   } else {
-    reply.bulk(object::node_id_text(view.member(coordinator).id));
+    reply.bulk(object::node_id_text(view.member(leader).id));
   }
   reply.bulk("nodes");
   reply.array(list.size());

@@ -192,7 +192,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   count_threads(engine.relay().stats(), stats);
   if (engine.clustered()) stats.cluster = engine.shard_cluster()->stats();
   if (engine.regions() != nullptr) stats.regions = engine.regions()->stats();
-  stats.siblings_seen = engine.coordinator().keys().siblings_seen();
+  stats.siblings_seen = engine.scheduler().keys().siblings_seen();
   stats.dirty_bytes = store.core().counters().dirty_bytes();
   stats.cold_keys = store.cold_rows();
   stats.table_bytes = store.table().memory_bytes();

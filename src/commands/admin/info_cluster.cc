@@ -47,8 +47,8 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
   out.field("slots_under_replicated", under_replicated);
   const cluster::ClusterView& view = stats.view;
   out.field("coordinators", cluster::kCoordinatorsNames[std::to_underlying(view.coordinators())]);
-  if (view.has_one_coordinator()) {
-    const cluster::NodeAddress& address = view.member(view.coordinator(0)).address;
+  if (view.has_one_leader()) {
+    const cluster::NodeAddress& address = view.member(view.leader(0)).address;
     out.field("coordinator", fmt::format("{}:{}", address.ip, address.port));
   }
   out.field("clock_wrong", view.clock().status == runtime::ClockCheck::Status::wrong ? 1 : 0);
@@ -62,7 +62,7 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
   out.field("election_replaced_slots", cluster.replaced_slots);
   out.field("recovering_slots", cluster.recovering_slots);
   out.field("disk_stalled", view.notes().has_stalled_disk ? 1 : 0);
-  out.field("coordinated_slots", cluster.coordinated_slots);
+  out.field("coordinated_slots", cluster.led_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("read_lease_slots", cluster.read_lease_slots);
   out.field("read_lease_revocations", cluster.read_lease_revocations);

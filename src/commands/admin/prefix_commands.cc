@@ -1,4 +1,4 @@
-// DYN.PREFIXES, which shows where the memory goes. Every node samples the slots that it coordinates
+// DYN.PREFIXES, which shows where the memory goes. Every node samples the slots that it leads
 // (prefix_sample.h), so each key counts once.
 #include <algorithm>
 #include <functional>

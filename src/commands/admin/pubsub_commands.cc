@@ -118,12 +118,12 @@ void publish(CommandContext& context, Topic topic) {
 }
 
 // A cluster client adds up the subscribers that all nodes report. Without `cluster-enabled`, the
-// single coordinator reports those of the whole cluster. So a replica reports none to such a
-// client, which it recognizes by READONLY.
+// single leader reports those of the whole cluster. So a replica reports none to such a client,
+// which it recognizes by READONLY.
 bool leaves_counting_to_master(const CommandContext& context) {
   const cluster::ClusterView& view = context.engine.cluster().view();
-  return acts_as_one_server(context.engine) && view.has_one_coordinator() &&
-         !view.self_coordinates(0) && context.client != nullptr && context.client->reads_replicas;
+  return acts_as_one_server(context.engine) && view.has_one_leader() && !view.self_leads(0) &&
+         context.client != nullptr && context.client->reads_replicas;
 }
 
 // Adds the names in another node's response, which is an array of bulk strings.

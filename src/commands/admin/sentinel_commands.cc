@@ -60,12 +60,12 @@ bool takes_clients(const ClusterView::Node& node) {
   return node.healthy() && node.status == cluster::MemberStatus::normal;
 }
 
-// The first member that coordinates is presented as the master.
+// The first member that leads is presented as the master.
 ClusterView::Place master_of(const ClusterView& view) {
   ClusterView::Place fallback = ClusterView::kNobody;
-  for (ClusterView::Place place = 0; place < view.coordinated_slots().size(); ++place) {
+  for (ClusterView::Place place = 0; place < view.led_slots().size(); ++place) {
     if (!takes_clients(view.member(place))) continue;
-    if (!view.coordinated_slots()[place].empty()) return place;
+    if (!view.led_slots()[place].empty()) return place;
     fallback = std::min(fallback, place);
   }
   return fallback == ClusterView::kNobody ? view.self() : fallback;

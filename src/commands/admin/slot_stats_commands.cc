@@ -1,5 +1,5 @@
-// CLUSTER SLOT-STATS, which reports the number of keys in each slot that this node coordinates.
-// Source: the documentation of Valkey 9.1, for cluster-slot-stats-enabled no.
+// CLUSTER SLOT-STATS, which reports the number of keys in each slot that this node leads. Source:
+// the documentation of Valkey 9.1, for cluster-slot-stats-enabled no.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -78,7 +78,7 @@ std::optional<SlotQuery> order_query(CommandContext& context) {
   return query;
 }
 
-// Counts only the slots that this shard owns and this node coordinates.
+// Counts only the slots that this shard owns and this node leads.
 std::vector<SlotCount> count_keys_per_slot(ShardEngine& engine, uint16_t db,
                                            const SlotQuery& query) {
   std::vector<SlotCount> counted;
@@ -86,8 +86,8 @@ std::vector<SlotCount> count_keys_per_slot(ShardEngine& engine, uint16_t db,
   const storage::Table& table = engine.store().table();
   for (unsigned number = query.first; number <= query.last; ++number) {
     const auto slot = static_cast<uint16_t>(number);
-    const bool coordinates = view.alone() || view.self_coordinates(slot);
-    if (!engine.store().shape().owns(slot) || !coordinates) continue;
+    const bool leads = view.alone() || view.self_leads(slot);
+    if (!engine.store().shape().owns(slot) || !leads) continue;
     counted.push_back({slot, table.has_database(db) ? table.counts(db, slot).live : 0});
   }
   return counted;

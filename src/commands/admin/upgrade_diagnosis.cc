@@ -26,7 +26,7 @@ std::string next_restart(const ClusterStatus& status, const ReportedMembers& old
   const auto is_ready = [](const MemberReport& of) { return of.readiness == "ready"; };
   if (!std::ranges::all_of(status.members, is_ready))
     return "Wait until all nodes are ready before you restart the next one.";
-  // Each restart of a coordinator costs an election, so that node comes last.
+  // Each restart of a leader costs an election, so that node comes last.
   const MemberReport* const next = std::ranges::min(
       older, {}, [](const MemberReport* of) { return of->report.number("coordinated_slots"); });
   return fmt::format("Restart {} with version {} next.", next->address(), version);

@@ -44,7 +44,7 @@ bool may_wait(const CommandContext& context) {
 
 // Ends when everything that the shard has written so far is synced to disk.
 void sync_shard(ShardEngine& shard, ShardEngine::Continuation<bool> done) {
-  shard.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
+  shard.scheduler().when_synced([done = std::move(done)]() mutable { done(true); });
 }
 
 // Every node syncs, so there is no need to know which nodes store the client's writes.

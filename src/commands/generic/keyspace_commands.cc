@@ -214,7 +214,7 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
   const uint64_t end = engine.store().journal().end_position();
   engine.key_waits().wake_all();
   if (engine.key_waits().ready()) engine.loop().post([&engine] { engine.key_waits().serve(); });
-  engine.coordinator().after_turn(
+  engine.scheduler().after_turn(
       engine.loop(), [&engine, begin, end, done = std::move(done)]() mutable {
         const auto* const cluster = engine.shard_cluster();
         done(cluster == nullptr || !cluster->replicator().write_quorum().timed_out(begin, end));
@@ -331,7 +331,7 @@ void when_swap_can_be_undone(ShardEngine& engine, std::function<void()> then) {
                                          engine.databases().setting({}).value);
   engine.on_every_shard_async<bool>(
       [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
-        each.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
+        each.scheduler().when_synced([done = std::move(done)]() mutable { done(true); });
       },
       [then = std::move(then)](const auto&) { then(); });
 }

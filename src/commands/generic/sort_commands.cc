@@ -90,7 +90,7 @@ class Patterns {
     const std::string name = std::string(pattern.substr(0, star)) + element + std::string(end);
     const object::Key key = context_.engine.placement().key(name, context_.db);
     storage::ShardStore& store = context_.engine.store();
-    const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
+    const coordinator::SlotLockTable& lock_table = context_.engine.scheduler().lock_table();
     // Access to the sorted key covers its whole slot, except for keys that are locked individually.
     const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
     const bool here =

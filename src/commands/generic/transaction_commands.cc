@@ -138,7 +138,7 @@ constexpr CommandSpec kTransactionCommands[] = {
     CommandSpec("dyn.version", -2, command_flag::kReadonly | kNoScript | kConstantTime | kInternal,
                 kKeyExamined, &dyn_version_command, "key watched?", "0.1.0", "O(1)",
                 "Returns the key's version, or the given one if it still holds. Sent by WATCH.",
-                {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
+                {.doc_flags = doc_flag::kSyscmd, .on_leader = true}),
     CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
                 "1.2.0", "The sum over the queued commands",
                 "Runs the commands queued since MULTI atomically."),

@@ -24,10 +24,10 @@ constexpr uint64_t kLateVoteUs = 100'000;
 
 // Whether the candidate has missed a term whose leader has not voted yet. That vote is worth
 // waiting for, because only that leader has the receipts of the term before its own.
-bool lacks_later_winner(const std::vector<Vote>& votes) {
+bool lacks_later_leader(const std::vector<Vote>& votes) {
   return std::ranges::any_of(votes, [&votes](const Vote& vote) {
-    const Ballot& term = vote.standing.installed;
-    return term > votes.front().standing.promised &&
+    const Ballot& term = vote.hard_state.installed;
+    return term > votes.front().hard_state.promised &&
            std::ranges::count(votes, term.node, &Vote::voter) == 0;
   });
 }
@@ -45,7 +45,7 @@ std::vector<NodeId> holders_of(const ElectionParts& parts) {
 
 }  // namespace
 
-Async<Attempt> Candidate::stand(uint64_t since_us) {
+Async<Attempt> Candidate::run_election(uint64_t since_us) {
   // Hold a pre-vote first, as in Raft, because a higher ballot would depose a working leader.
   const uint64_t waited_us = parts_.shard.now_us() - since_us;
   const uint64_t timeout_us = kAllVotesTimeoutUs - std::min(waited_us, kAllVotesTimeoutUs);
@@ -57,7 +57,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
     majority_since_us_ = parts_.shard.now_us();
   }
   awaits_absent_voter_ = false;
-  const bool are_all_ready = probe.is_unanimous && !lacks_later_winner(probe.granted);
+  const bool are_all_ready = probe.is_unanimous && !lacks_later_leader(probe.granted);
   if (probe.granted.empty() || (timeout_us != 0 && !are_all_ready)) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
@@ -71,7 +71,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
     // Exceed the ballots of the groups that this one replaces, because ballots order rollbacks.
     for (const Inheritance::Predecessor& of : *predecessors) {
       if (of.source)
-        probe.highest_round = std::max(probe.highest_round, of.source->standing.promised.round);
+        probe.highest_round = std::max(probe.highest_round, of.source->hard_state.promised.round);
     }
   }
   const auto plan = plan_election(probe.granted, electorate());
@@ -114,7 +114,7 @@ Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t timeout_us) {
   if (!own.is_granted) co_return Poll();
   own.voter = self;
   const auto result = std::make_shared<Poll>();
-  result->highest_round = own.standing.promised.round;
+  result->highest_round = own.hard_state.promised.round;
   result->granted.push_back(std::move(own));
 
   std::vector<NodeId> others = parts_.voters();
@@ -129,7 +129,7 @@ Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t timeout_us) {
     is_synced.setter()(true);
     has_majority.set_after(kProbeTimeoutUs, false);
   } else {
-    parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+    parts_.shard.scheduler.when_synced([set = is_synced.setter()] { set(true); });
   }
   const bool has_responses = co_await has_majority;
   if (!has_responses) co_return *result;
@@ -151,7 +151,7 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
                   on_all = has_all.setter()](cluster::CallResult<Vote> vote) {
       if (vote) {
         vote->voter = node;
-        poll->highest_round = std::max(poll->highest_round, vote->standing.promised.round);
+        poll->highest_round = std::max(poll->highest_round, vote->hard_state.promised.round);
         if (vote->is_granted) poll->granted.push_back(*std::move(vote));
       }
       if (--*open == 0) on_all(true);
@@ -173,14 +173,14 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   if (!parts_.view().may_discard_writes()) plan.inherited_receipts.reset();
   voter_.receipts().adopt(plan.inherited_receipts ? plan.inherited_receipts : plan.receipts);
   runtime::Future<bool> is_synced(parts_.loop());
-  parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+  parts_.shard.scheduler.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;
   co_return plan;
 }
 
 // Fetches and discards what the plan says, so that this replica has the new term's initial state.
 Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task task) {
-  QUORATE_ASSERT(parts_.standing().promised == task.ballot && parts_.tail.is_frozen());
+  QUORATE_ASSERT(parts_.hard_state().promised == task.ballot && parts_.tail.is_frozen());
   if (!plan.adopted.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
   // This replica may still have a source in quarantine. A Transfer admits its changes anyway.
@@ -203,11 +203,11 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   if (!status || !plan.rolls_back_to) co_return status;
 
   // A rollback needs exactly the state that the source voted with, so check that it is unchanged.
-  storage::Position position{parts_.standing().installed, parts_.history().turn};
+  storage::Position position{parts_.hard_state().installed, parts_.history().turn};
   bool is_whole = parts_.history().is_whole;
   if (!plan.sources.empty()) {
     const std::optional<Vote> vote =
-        co_await ask_for_standing(parts_, plan.sources.front(), kVoteTimeoutUs);
+        co_await ask_for_hard_state(parts_, plan.sources.front(), kVoteTimeoutUs);
     is_whole = vote && vote->history.is_whole;
     if (vote) position = vote->position();
   }
@@ -216,13 +216,13 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
 }
 
 void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
-  QUORATE_ASSERT(parts_.standing().promised == ballot && parts_.standing().installed < ballot);
+  QUORATE_ASSERT(parts_.hard_state().promised == ballot && parts_.hard_state().installed < ballot);
   // Discarded keys stay in the tail, because a rival election may still adopt their changes.
   parts_.tail.resolve(ballot, plan.is_discard_final ? std::string() : parts_.tail.encoded());
   parts_.shard.store().update_intents(plan.records);
-  storage::Standing standing = parts_.standing();
-  standing.installed = standing.complete = ballot;
-  parts_.state.save(standing);
+  storage::HardState hard_state = parts_.hard_state();
+  hard_state.installed = hard_state.complete = ballot;
+  parts_.state.save(hard_state);
   if (plan.rolls_back_to) {
     plan.rollback.add({ballot, *plan.rolls_back_to, holders_of(parts_)});
     ++rollbacks_;

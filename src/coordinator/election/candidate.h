@@ -39,7 +39,7 @@ class Candidate {
 
   // Makes one attempt to win, and returns the plan that it has carried out. `since_us` is when the
   // first attempt began.
-  runtime::Async<runtime::Result<ElectionPlan>> stand(uint64_t since_us);
+  runtime::Async<runtime::Result<ElectionPlan>> run_election(uint64_t since_us);
   // Whether the last attempt has failed because only an absent voter may have some changes.
   bool awaits_absent_voter() const { return awaits_absent_voter_; }
   uint64_t rollbacks() const { return rollbacks_; }

@@ -23,7 +23,7 @@ using runtime::Status;
 // Returns the slots that may have changed after `end`. The last turn of each slot is known only
 // within the installed term, so all slots are suspect if that term is later than `end`, or missing.
 SlotSet Divergence::suspects(const storage::Position& end) const {
-  const Ballot& term = parts_.standing().installed;
+  const Ballot& term = parts_.hard_state().installed;
   if (term == Ballot() || term > end.term) return parts_.slots();
   SlotSet suspects = parts_.shard.history().repaired();
   suspects.keep(parts_.slots());

@@ -48,11 +48,11 @@ Candidature candidature_of(const cluster::ClusterView& view, const object::NodeI
 }
 
 void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
-                         const object::NodeId& last_winner) {
+                         const object::NodeId& previous_leader) {
   // This node's own earlier attempt does not count as the previous leader.
-  if (last_winner == object::NodeId{} || last_winner == view.self_id()) return;
-  if (last_winner != candidature.predecessor)
-    candidature = candidature_of(view, last_winner, 0, candidature.unserved_since_us);
+  if (previous_leader == object::NodeId{} || previous_leader == view.self_id()) return;
+  if (previous_leader != candidature.predecessor)
+    candidature = candidature_of(view, previous_leader, 0, candidature.unserved_since_us);
 }
 
 void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,

@@ -21,7 +21,7 @@ Candidature candidature_of(const cluster::ClusterView& view, const object::NodeI
                            uint64_t last_turn_us, uint64_t now_us);
 // Corrects the previous leader from the votes, in case the candidate has missed a term.
 void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
-                         const object::NodeId& last_winner);
+                         const object::NodeId& previous_leader);
 void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,
                      uint64_t now_us);
 

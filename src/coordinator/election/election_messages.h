@@ -38,7 +38,7 @@ struct InGroup {
 struct Vote {
   object::NodeId voter{};  // not sent
   bool is_granted = false;
-  storage::Standing standing;
+  storage::HardState hard_state;
   bool has_tail = false;
   std::string tail;          // the uncommitted keys; not in a pre-vote
   ReceiptLog receipts = {};  // not in a pre-vote
@@ -51,9 +51,9 @@ struct Vote {
   // The voters that this one has removed from its InSyncList; empty before data format 13.
   std::vector<object::NodeId> unlisted = {};
 
-  storage::Position position() const { return {standing.installed, history.turn}; }
+  storage::Position position() const { return {hard_state.installed, history.turn}; }
   void fields(this auto& self, auto& io) {
-    io(self.is_granted, self.standing, self.has_tail, self.tail, self.receipts,
+    io(self.is_granted, self.hard_state, self.has_tail, self.tail, self.receipts,
        wire::unused("\1\1"), self.tail_records, self.records, wire::unused({"\0\0\0", 3}));
     const bool has_history = self.memory != storage::Memory::intact ||
                              self.history != storage::GroupHistory() || !self.unlisted.empty();

@@ -40,12 +40,12 @@ void ShardElectionParts::send(const object::NodeId& node, std::string_view body,
 
 bool ElectionParts::takes_part() const {
   if (!is_current()) return phase == Phase::closing;
-  return standing().is_active || !shard.groups.is_closing(slots());
+  return hard_state().is_active || !shard.groups.is_closing(slots());
 }
 
 const object::NodeId* ElectionParts::chosen_node() const {
   ClusterView::Place place = ClusterView::kNobody;
-  if (is_current()) place = view().coordinator(first_slot);
+  if (is_current()) place = view().leader(first_slot);
   if (phase == Phase::closing)
     place = view().closer(view().closing_groups()->of(first_slot).first_slot);
   return place == ClusterView::kNobody ? nullptr : &view().member(place).id;

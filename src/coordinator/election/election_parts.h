@@ -7,7 +7,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/assert.h"
@@ -57,7 +57,7 @@ struct ShardElectionParts {
   ElectionHost& host;
   const repair::RepairParts& repair;
   repair::SlotPuller& puller;
-  ShardCoordinator& coordinator;
+  ShardScheduler& scheduler;
   GroupTable& groups;
   std::shared_ptr<const cluster::ClusterView> view = nullptr;
   TermObserver* observer = nullptr;
@@ -111,7 +111,7 @@ struct ElectionParts {
   uint64_t id() const { return state.group().id; }
   const object::SlotSet& slots() const { return state.group().slots; }
   const std::vector<object::NodeId>& voters() const { return state.group().voters; }
-  const storage::Standing& standing() const { return state.standing(); }
+  const storage::HardState& hard_state() const { return state.hard_state(); }
   const storage::GroupHistory& history() const { return shard.history().of(id()); }
   storage::Memory memory() const { return shard.history().memory_of(slots()); }
 
@@ -130,7 +130,7 @@ struct ElectionParts {
   }
   // A node of a cluster with several leaders has dozens of groups, so it logs them at debug level.
   spdlog::level::level_enum log_level() const {
-    return view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
+    return view().has_one_leader() ? spdlog::level::info : spdlog::level::debug;
   }
   void call(const object::NodeId& node, auto request, uint64_t timeout_us, auto done) const {
     shard.call(node, id(), std::move(request), timeout_us, std::move(done));

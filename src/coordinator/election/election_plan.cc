@@ -28,7 +28,7 @@ class Planner {
       : own_(votes.front()), electorate_(electorate), is_unverified_(is_unverified) {
     for (const Vote& vote : votes) {
       all_.push_back(&vote);
-      const storage::Standing& of = vote.standing;
+      const storage::HardState& of = vote.hard_state;
       last_ = std::max(last_, of.installed);
       if (vote.has_tail && !of.torn) latest_ = std::max(latest_, of.tail_term);
     }
@@ -64,7 +64,7 @@ class Planner {
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
       trusted_ = std::ranges::max(all_, {}, [this](const Vote* vote) {
-        return std::pair(!may_have_diverged(*vote), vote->standing.tail_term);
+        return std::pair(!may_have_diverged(*vote), vote->hard_state.tail_term);
       });
     }
     return plan_with(all_);
@@ -74,12 +74,12 @@ class Planner {
 
   // Whether the previous leader has voted, and so has every voter on its InSyncList.
   bool has_all_in_sync() const {
-    const auto winner = std::ranges::find(all_, last_.node, &Vote::voter);
-    if (is_first() || winner == all_.end() || !is_of_last_term(**winner)) return false;
+    const auto leader = std::ranges::find(all_, last_.node, &Vote::voter);
+    if (is_first() || leader == all_.end() || !is_of_last_term(**leader)) return false;
     const auto is_absent = [this](const object::NodeId& node) {
       return !std::ranges::contains(all_, node, &Vote::voter);
     };
-    const auto absent = std::ranges::count_if((*winner)->unlisted, is_absent);
+    const auto absent = std::ranges::count_if((*leader)->unlisted, is_absent);
     return all_.size() + static_cast<size_t>(absent) == electorate_.voters + electorate_.removed ||
            runtime::mutant(Mutant::listed_voter_ignored);
   }
@@ -89,22 +89,22 @@ class Planner {
   // leader's state is gapless too, or if a majority has no later turn. Otherwise there is no plan.
   std::optional<ElectionPlan> roll_back() const {
     const Vote* best = nullptr;
-    bool has_winner = false;
+    bool has_leader = false;
     for (const Vote* const vote : all_) {
       if (is_first() || !is_of_last_term(*vote) || !vote->history.is_whole) continue;
-      if (vote->has_tail && vote->standing.torn) continue;
-      has_winner = has_winner || vote->voter == last_.node;
+      if (vote->has_tail && vote->hard_state.torn) continue;
+      has_leader = has_leader || vote->voter == last_.node;
       if (best == nullptr || vote->history.turn > best->history.turn) best = vote;
     }
     const auto is_not_beyond = [&](const Vote* vote) {
       return vote->memory != Memory::damaged && vote->position() <= best->position();
     };
     if (best == nullptr ||
-        (!has_winner && std::cmp_less(std::ranges::count_if(all_, is_not_beyond), majority()))) {
+        (!has_leader && std::cmp_less(std::ranges::count_if(all_, is_not_beyond), majority()))) {
       return std::nullopt;
     }
     ElectionPlan plan;
-    plan.last_winner = last_.node;
+    plan.previous_leader = last_.node;
     plan.rollback = rollback_;
     plan.rolls_back_to = best->position();
     plan.records = best->records + best->tail_records;
@@ -131,18 +131,18 @@ class Planner {
     return std::min((electorate_.voters + electorate_.removed + 1) / 2, majority());
   }
 
-  bool is_of_last_term(const Vote& vote) const { return vote.standing.installed == last_; }
+  bool is_of_last_term(const Vote& vote) const { return vote.hard_state.installed == last_; }
 
   // Whether these voters are sure to remember every committed change despite power losses. That
   // needs an intact previous leader, or an intact voter in every possible majority.
   bool has_witness(const Votes& votes) const {
-    const auto is_intact_winner = [this](const Vote* vote) {
+    const auto is_intact_leader = [this](const Vote* vote) {
       return vote->memory == Memory::intact && vote->voter == last_.node &&
-             vote->standing.complete == last_;
+             vote->hard_state.complete == last_;
     };
     return votes.size() - count_with(votes, Memory::damaged) >= majority() &&
            (count_with(votes, Memory::intact) >= half() ||
-            std::ranges::any_of(votes, is_intact_winner));
+            std::ranges::any_of(votes, is_intact_leader));
   }
 
   // Whether the voter may have changes to discard that its tail does not name.
@@ -156,15 +156,15 @@ class Planner {
            vote.receipts.forgotten_until() == UINT64_MAX;
   }
 
-  bool is_polluted(const Vote& vote) const {
+  bool must_discard(const Vote& vote) const {
     if (&vote == trusted_) return false;
     if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
-    const Ballot& term = vote.standing.tail_term;
+    const Ballot& term = vote.hard_state.tail_term;
     // Keep a tail from a closed group if that group's final state is lost: nothing can replace it.
     if (is_unverified_ && is_first()) return false;
     const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
-    return vote.standing.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
+    return vote.hard_state.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
   }
 
@@ -174,34 +174,34 @@ class Planner {
 
   // Whether the candidate is the intact previous leader, which has every change already.
   bool has_everything() const {
-    return latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_) &&
-           own_.memory == Memory::intact && !is_unverified_;
+    return latest_.node == own_.voter && own_.hard_state.complete == latest_ &&
+           !must_discard(own_) && own_.memory == Memory::intact && !is_unverified_;
   }
 
   Votes usable_among(const Votes& votes) const {
     Votes usable = votes;
-    std::erase_if(usable, [this](const Vote* vote) { return is_polluted(*vote); });
+    std::erase_if(usable, [this](const Vote* vote) { return must_discard(*vote); });
     return usable;
   }
 
   static const Vote* most_complete(const Votes& votes) {
     return *std::ranges::max_element(votes, {}, [](const Vote* vote) {
-      return std::pair(vote->standing.complete, vote->standing.complete.node == vote->voter);
+      return std::pair(vote->hard_state.complete, vote->hard_state.complete.node == vote->voter);
     });
   }
 
   // Whether the first voter can replace the keys of the second one's tail. It must have every
   // committed change of those keys, because the replacement overwrites those too.
-  bool can_replace(const Vote& complete, const Vote& polluted) const {
-    const Ballot& term = polluted.standing.tail_term;
-    return complete.standing.complete > term ||
-           (complete.standing.complete == term && term.node == complete.voter &&
+  bool can_replace(const Vote& complete, const Vote& discarding) const {
+    const Ballot& term = discarding.hard_state.tail_term;
+    return complete.hard_state.complete > term ||
+           (complete.hard_state.complete == term && term.node == complete.voter &&
             complete.memory == Memory::intact);
   }
 
   // Whether the voter has nothing to discard, or one of these voters can replace its keys.
   bool is_covered(const Vote& vote, const Votes& votes) const {
-    if (!vote.has_tail || !is_polluted(vote)) return true;
+    if (!vote.has_tail || !must_discard(vote)) return true;
     if (runtime::mutant(Mutant::tail_never_adopted)) return true;
     const Votes usable = usable_among(votes);
     return !usable.empty() && can_replace(*most_complete(usable), vote);
@@ -214,7 +214,7 @@ class Planner {
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
     // In a new group, only a voter that has installed a term has the old groups' data.
-    const auto has_term = [](const Vote* vote) { return vote->standing.installed != Ballot(); };
+    const auto has_term = [](const Vote* vote) { return vote->hard_state.installed != Ballot(); };
     if (usable.empty() || (!is_first() && std::ranges::none_of(usable, has_term))) {
       return await_absent_voter("no replica that has all keys can be reached");
     }
@@ -230,7 +230,7 @@ class Planner {
   // log, extended backwards from the others. Returns nothing if some may be lost.
   std::optional<ReceiptLog> receipts_among(Votes votes) const {
     std::erase_if(votes, [this](const Vote* vote) {
-      return is_polluted(*vote) && (vote->standing.torn || vote->receipts.term() >= latest_);
+      return must_discard(*vote) && (vote->hard_state.torn || vote->receipts.term() >= latest_);
     });
     const ReceiptLog none(latest_);
     const ReceiptLog* best = &none;
@@ -257,18 +257,18 @@ class Planner {
 
   ElectionPlan plan_with(const Votes& votes) const {
     ElectionPlan plan;
-    plan.last_winner = last_.node;
+    plan.previous_leader = last_.node;
     plan.receipts = receipts_among(votes);
     plan.is_unverified = is_unverified_;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
-      const bool is_needed = !is_polluted(*vote) || usable.size() < majority();
+      const bool is_needed = !must_discard(*vote) || usable.size() < majority();
       if (vote != &own_ && is_needed) plan.installers.push_back(vote->voter);
     }
     for (const Vote* const vote : all_) {
       if (!may_have_diverged(*vote)) plan.records += vote->records;
       const ReceiptLog& log = vote->receipts;
-      if (vote->voter == latest_.node && vote->standing.installed == latest_ &&
+      if (vote->voter == latest_.node && vote->hard_state.installed == latest_ &&
           log.term() < latest_ && log.forgotten_until() <= log.to() && plan.receipts) {
         plan.inherited_receipts = log;
       }
@@ -284,7 +284,7 @@ class Planner {
     const Vote& best = *most_complete(usable);
     plan.rollback = rollback_;
     if (may_have_diverged(own_) && &best != &own_) plan.compares_with = best.voter;
-    if (own_.has_tail && is_polluted(own_)) {
+    if (own_.has_tail && must_discard(own_)) {
       plan.discards_from = best.voter;
       plan.is_discard_final = has_only_tail();
     }
@@ -308,7 +308,7 @@ std::vector<Vote> without_damaged(std::span<const Vote> votes) {
   std::vector<Vote> others;
   if (votes.front().memory == Memory::damaged) {
     others.push_back(
-        {.voter = votes.front().voter, .is_granted = true, .standing = {}, .tail = {}});
+        {.voter = votes.front().voter, .is_granted = true, .hard_state = {}, .tail = {}});
     others.back().memory = Memory::damaged;
   }
   std::ranges::copy_if(votes, std::back_inserter(others),

@@ -22,7 +22,7 @@ struct AdoptedTail {
 
 struct ElectionPlan {
   // The leader of the latest term that the voters know, or all zeros if they know none.
-  object::NodeId last_winner{};
+  object::NodeId previous_leader{};
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
   std::vector<AdoptedTail> adopted;

@@ -34,7 +34,7 @@ using cluster::Responder;
 void serve(Group& group, const NodeId& from, const VoteRequest& request, Responder<Vote> reply) {
   Vote given = group.voter().vote(from, request);
   if (!given.is_granted || request.ballot == Ballot()) return reply(given);
-  group.parts().shard.coordinator.when_synced([reply, vote = std::move(given)] { reply(vote); });
+  group.parts().shard.scheduler.when_synced([reply, vote = std::move(given)] { reply(vote); });
 }
 
 void serve(Group& group, const NodeId& from, ShareRequest request, Responder<bool> reply) {
@@ -74,8 +74,8 @@ void serve(Group& group, const NodeId& /*from*/, const ClosureRequest& request,
 }  // namespace
 
 Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
-                     repair::SlotPuller& puller, ShardCoordinator& coordinator)
-    : parts_{host, repair, puller, coordinator, groups_},
+                     repair::SlotPuller& puller, ShardScheduler& scheduler)
+    : parts_{host, repair, puller, scheduler, groups_},
       groups_(parts_),
       leases_(parts_),
       receipt_client_(parts_) {
@@ -138,7 +138,8 @@ bool Elections::may_order_writes(uint16_t slot) const {
 
 bool Elections::follows(const NodeId& node, uint16_t slot) const {
   const Group* const group = groups_.current(slot);
-  return group != nullptr && group->standing().is_active && group->standing().promised.node == node;
+  return group != nullptr && group->hard_state().is_active &&
+         group->hard_state().promised.node == node;
 }
 
 // A key that a prepared transaction has locked counts only in the quorum read of the leader,
@@ -148,13 +149,13 @@ bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
   const uint64_t seed = parts_.repair.store.shape().hash_seed;
   if (!storage::is_locked_by_intent(parts_.store().intents(), key, seed)) return true;
   const Group* const group = groups_.current(key.slot);
-  return group != nullptr && group->standing().promised.node == reader &&
-         group->standing().installed == group->standing().promised;
+  return group != nullptr && group->hard_state().promised.node == reader &&
+         group->hard_state().installed == group->hard_state().promised;
 }
 
 bool Elections::has_handed_over() const {
   return std::ranges::all_of(groups_.live(), [](const Group* group) {
-    return !group->is_current() || group->standing().complete != Ballot();
+    return !group->is_current() || group->hard_state().complete != Ballot();
   });
 }
 
@@ -171,7 +172,7 @@ bool Elections::is_complete_voter() const {
   };
   return std::ranges::all_of(groups_.live(), [&](const Group* group) {
     return !group->is_current() || std::ranges::any_of(group->parts().voters(), is_dead) ||
-           group->standing().installed != Ballot();
+           group->hard_state().installed != Ballot();
   });
 }
 
@@ -194,7 +195,7 @@ object::SlotSet Elections::leased_slots(uint64_t now_us) const {
 // Sloppy keys are exempt, because their quorum reads guarantee nothing anyway.
 bool Elections::may_lack_changes(const object::Key& key) const {
   const Group* const group = groups_.current(key.slot);
-  const bool awaits_first_term = group != nullptr && group->standing().installed == Ballot() &&
+  const bool awaits_first_term = group != nullptr && group->hard_state().installed == Ballot() &&
                                  parts_.view->closing_groups() != nullptr;
   return (awaits_first_term || parts_.history().memory_of(key.slot) != storage::Memory::intact) &&
          has_strict_writes() && !parts_.view->conflict_policies().sloppy(key.name);
@@ -411,7 +412,7 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
     Group* const group = groups_.find(header.group);
     if (group == nullptr) continue;
     group->voter().accept(header);
-    if (header.ballot == group->standing().installed) applying_.push_back(group);
+    if (header.ballot == group->hard_state().installed) applying_.push_back(group);
     applying_turn_ = header.turn;
     is_applying_latest_ = is_applying_latest_ && group->parts().history().turn == header.turn;
   }

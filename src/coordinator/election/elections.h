@@ -26,7 +26,7 @@ class Elections final : public Terms {
  public:
   // Serves PeerService::election from now on. REQUIRES: all arguments outlive it.
   Elections(ElectionHost& host, const repair::RepairParts& repair, repair::SlotPuller& puller,
-            ShardCoordinator& coordinator);
+            ShardScheduler& scheduler);
   Elections(const Elections&) = delete;
   Elections& operator=(const Elections&) = delete;
 

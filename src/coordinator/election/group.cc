@@ -53,14 +53,14 @@ Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
 // ---- roles
 
 void Group::follow_view(Phase phase) {
-  if (phase == Phase::closing && standing().closed != Ballot()) phase = Phase::closed;
+  if (phase == Phase::closing && hard_state().closed != Ballot()) phase = Phase::closed;
   if (phase != parts_.phase) {
     step_down("the groups have changed");
     voter_.stop();
     parts_.phase = phase;
   }
   if (phase == Phase::closing && runtime::mutant(runtime::Mutant::group_not_closed))
-    close(standing().complete);
+    close(hard_state().complete);
   if (is_stuck()) step_down(kInstallersFailed);
   if (is_chosen()) return;
   candidature_.reset();
@@ -119,7 +119,7 @@ void Group::step_down(std::string_view reason) {
 }
 
 void Group::on_promise() {
-  if (role_ == Role::candidate && standing().promised.node == parts_.view().self_id()) return;
+  if (role_ == Role::candidate && hard_state().promised.node == parts_.view().self_id()) return;
   step_down(kSuperseded);
 }
 
@@ -127,7 +127,7 @@ void Group::retire() {
   step_down("it is closed");
   voter_.stop();
   tail_.freeze();
-  storage::Standing next = standing();
+  storage::HardState next = hard_state();
   next.is_active = false;
   // Late acknowledgements must not commit the tail, because a new group may take over a part of it.
   next.torn = true;
@@ -138,10 +138,10 @@ void Group::retire() {
 // final state, so its tail counts as committed, unless it was still replacing those keys.
 void Group::close(const Ballot& term) {
   QUORATE_ASSERT(parts_.phase == Phase::closing);
-  const bool was_replacing_keys = standing().torn && !tail_.empty();
+  const bool was_replacing_keys = hard_state().torn && !tail_.empty();
   retire();
   parts_.phase = Phase::closed;
-  storage::Standing next = standing();
+  storage::HardState next = hard_state();
   next.closed = term;
   if (was_replacing_keys) next.complete = {};
   parts_.state.save(next);
@@ -155,13 +155,13 @@ void Group::close(const Ballot& term) {
 }
 
 bool Group::is_final() const {
-  return standing().closed != Ballot() && standing().complete >= standing().closed &&
+  return hard_state().closed != Ballot() && hard_state().complete >= hard_state().closed &&
          parts_.memory() != storage::Memory::damaged;
 }
 
 Vote Group::exchange_closure(const ClosureRequest& request) {
   if (parts_.phase == Phase::closing && request.closed != Ballot()) close(request.closed);
-  Vote vote{.is_granted = is_final(), .standing = standing(), .tail = {}};
+  Vote vote{.is_granted = is_final(), .hard_state = hard_state(), .tail = {}};
   vote.history = parts_.history();
   if (vote.is_granted) parts_.shard.groups.add_records(request.slots, vote);
   return vote;
@@ -171,9 +171,9 @@ Vote Group::exchange_closure(const ClosureRequest& request) {
 void Group::spread_closure() {
   for (const NodeId& voter : parts_.voters()) {
     if (voter == parts_.view().self_id() || !parts_.responds(voter)) continue;
-    parts_.call(voter, ClosureRequest{standing().closed}, kClosureSpreadUs,
+    parts_.call(voter, ClosureRequest{hard_state().closed}, kClosureSpreadUs,
                 [this](const cluster::CallResult<Vote>& vote) {
-                  if (vote) exchange_closure({vote->standing.closed});
+                  if (vote) exchange_closure({vote->hard_state.closed});
                 });
   }
 }
@@ -193,8 +193,8 @@ void Group::end_turn() {
     role_ = Role::candidate;
     role_since_us_ = parts_.shard.now_us();
     if (!candidature_) {
-      candidature_ = candidature_of(parts_.view(), standing().installed.node, voter_.last_turn_us(),
-                                    role_since_us_);
+      candidature_ = candidature_of(parts_.view(), hard_state().installed.node,
+                                    voter_.last_turn_us(), role_since_us_);
     }
     campaign_ = campaign();
     campaign_.start();
@@ -212,11 +212,11 @@ Async<Status> Group::campaign() {
   // Even the first attempt waits for the next turn, because this one's journal write is over.
   for (uint64_t delay_us = 0;;) {
     co_await runtime::delay(parts_.loop(), delay_us);
-    if (standing().torn) adopted_receipts_.clear();
-    runtime::Result<ElectionPlan> victory = co_await candidate_.stand(role_since_us_);
+    if (hard_state().torn) adopted_receipts_.clear();
+    runtime::Result<ElectionPlan> victory = co_await candidate_.run_election(role_since_us_);
     if (victory) {
       installers = std::move(victory->installers);
-      if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->last_winner);
+      if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->previous_leader);
       // Keep the receipts from this node's previous victory if that term is the one being adopted.
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term())
@@ -233,12 +233,12 @@ Async<Status> Group::campaign() {
                    parts_.first_slot, victory.error().message);
     }
   }
-  QUORATE_ASSERT(role_ == Role::candidate && standing().installed == standing().promised);
-  spdlog::debug("This node has won term {} of the group of slot {}", standing().promised.round,
+  QUORATE_ASSERT(role_ == Role::candidate && hard_state().installed == hard_state().promised);
+  spdlog::debug("This node has won term {} of the group of slot {}", hard_state().promised.round,
                 parts_.first_slot);
   role_ = Role::proposed;
   unsent_records_.clear();
-  log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), standing().installed,
+  log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), hard_state().installed,
                                    parts_.host().last_turn());
   followers_ =
       std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
@@ -305,7 +305,7 @@ void Group::add_statistics(ElectionStats& stats) const {
   if (role_ == Role::candidate && candidate_.awaits_absent_voter())
     stats.waiting_slots += parts_.slots().size();
   if (!is_current()) return;
-  stats.term = std::max(stats.term, standing().installed.round);
+  stats.term = std::max(stats.term, hard_state().installed.round);
   if (parts_.memory() != storage::Memory::intact) stats.recovering_slots += parts_.slots().size();
 }
 
@@ -437,7 +437,7 @@ void Group::on_turns_resolved() {
     });
     return true;
   });
-  if (log_ == nullptr || standing().promised != log_->term() || tail_.is_frozen()) return;
+  if (log_ == nullptr || hard_state().promised != log_->term() || tail_.is_frozen()) return;
   const uint64_t now_us = parts_.shard.now_us();
   if (!log_->has_failed(first_pending_turn, now_us - std::min(now_us, kLooseTurnTimeoutUs))) return;
   tail_.freeze();
@@ -477,7 +477,7 @@ void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone don
 // A damaged replica may have uncommitted changes that its tail no longer names.
 bool Group::shares_with(const NodeId& node, uint16_t slot) const {
   return parts_.shard.history().memory_of(slot) != storage::Memory::damaged ||
-         (voter_.is_source() && standing().promised.node == node);
+         (voter_.is_source() && hard_state().promised.node == node);
 }
 
 // The requester is a follower of this node, or a candidate that has this node's promise.
@@ -486,7 +486,7 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<b
     return node != parts_.view().self_id() && parts_.view().find(node) != ClusterView::kNobody;
   };
   request.slots.keep(parts_.slots());
-  if (!parts_.takes_part() || !standing().is_active || request.ballot != standing().promised ||
+  if (!parts_.takes_part() || !hard_state().is_active || request.ballot != hard_state().promised ||
       !std::ranges::all_of(request.sources, is_other_member)) {
     return respond(false);
   }

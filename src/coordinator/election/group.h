@@ -66,7 +66,7 @@ class Group {
   void note_damage();
 
   const ElectionParts& parts() const { return parts_; }
-  const storage::Standing& standing() const { return parts_.standing(); }
+  const storage::HardState& hard_state() const { return parts_.hard_state(); }
   Tail& tail() { return tail_; }
   const Tail& tail() const { return tail_; }
   Voter& voter() { return voter_; }

@@ -108,7 +108,7 @@ void GroupTable::index() {
   std::ranges::fill(owner_, nullptr);
   for (Group* const group : live_) {
     const auto own = [&](uint16_t slot) { owner_[slot] = group; };
-    if (group->standing().is_active) {
+    if (group->hard_state().is_active) {
       group->parts().slots().for_each(own);
     } else {
       group->tail().keys().slots.for_each(own);
@@ -142,10 +142,10 @@ void GroupTable::sweep(Group& group) {
   object::SlotSet foreign;
   group.parts().slots().for_each([&](uint16_t slot) {
     if (current_[slot] == nullptr) return foreign.add(slot);
-    has_heir = has_heir || !current_[slot]->standing().is_active;
+    has_heir = has_heir || !current_[slot]->hard_state().is_active;
   });
   if (has_heir) return;
-  if (group.standing().is_active) group.retire();
+  if (group.hard_state().is_active) group.retire();
   foreign.keep(group.tail().keys().slots);
   foreign.remove(group.tail().keys().loose_slots);
   foreign.for_each([this](uint16_t slot) { parts_.repair.store.flusher().drop_slot(slot); });
@@ -190,8 +190,8 @@ bool GroupTable::is_closing(const object::SlotSet& slots) const {
 Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
                           const object::NodeId& candidate, const VoteRequest& request) const {
   Vote vote;
-  if (const Group* const own = find(id); own != nullptr && own->standing().is_active) {
-    vote.standing = own->standing();
+  if (const Group* const own = find(id); own != nullptr && own->hard_state().is_active) {
+    vote.hard_state = own->hard_state();
     vote.has_tail = !own->tail().empty();
     if (parts_.may_discard_writes()) vote.history = own->parts().history();
     if (parts_.view->data_format() >= cluster::kConfigurationFormat) {
@@ -199,14 +199,14 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
                                     std::back_inserter(vote.unlisted));
     }
   } else {
-    vote.standing.promised = promised_in(slots);
-    vote.standing.torn = true;
+    vote.hard_state.promised = promised_in(slots);
+    vote.hard_state.torn = true;
     vote.history.rollback = inherited_rollback(slots);
     for (const Group* const group : sharing(slots)) {
       vote.has_tail = vote.has_tail || !group->tail().encoded(slots).empty();
     }
   }
-  const Ballot& promised = vote.standing.promised;
+  const Ballot& promised = vote.hard_state.promised;
   const auto binds_replica = [&](const auto& entry) {
     const Group& group = *entry.second;
     return group.lease().binds(candidate, parts_.now_us()) && group.parts().slots().overlaps(slots);
@@ -235,7 +235,7 @@ void GroupTable::add_records(const object::SlotSet& slots, Vote& vote) const {
 Ballot GroupTable::promised_in(const object::SlotSet& slots) const {
   Ballot highest;
   for (const Group* const group : sharing(slots))
-    highest = std::max(highest, group->standing().promised);
+    highest = std::max(highest, group->hard_state().promised);
   return highest;
 }
 
@@ -247,27 +247,27 @@ storage::Rollback GroupTable::inherited_rollback(const object::SlotSet& slots) c
 
 void GroupTable::activate(uint64_t id) {
   Group& heir = *groups_.at(id);
-  QUORATE_ASSERT(!heir.standing().is_active);
+  QUORATE_ASSERT(!heir.hard_state().is_active);
   const object::SlotSet& slots = heir.parts().slots();
-  storage::Standing standing;
-  standing.promised = promised_in(slots);
-  standing.torn = true;  // No election adopts the tail of a closed group.
-  standing.is_active = true;
+  storage::HardState hard_state;
+  hard_state.promised = promised_in(slots);
+  hard_state.torn = true;  // No election adopts the tail of a closed group.
+  hard_state.is_active = true;
   parts_.history().save(id, {.rollback = inherited_rollback(slots)});
   std::string tail;
   for (Group* const group : sharing(slots)) {
-    if (group->standing().is_active) group->retire();
+    if (group->hard_state().is_active) group->retire();
     tail += group->tail().encoded(slots);
     group->tail().remove(slots);
   }
-  heir.parts().state.save(standing);
+  heir.parts().state.save(hard_state);
   heir.parts().state.set_tail(std::move(tail));
   index();
 }
 
 void GroupTable::note_incomplete(const object::SlotSet& slots) const {
   for (const Group* const group : sharing(slots)) {
-    storage::Standing next = group->standing();
+    storage::HardState next = group->hard_state();
     next.complete = {};
     group->parts().state.save(next);
   }

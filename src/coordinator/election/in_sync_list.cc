@@ -11,7 +11,7 @@ namespace quorate::coordinator {
 // The removal needs no sync, because recovery keeps a prefix of the journal. A shard that may have
 // lost writes removes nobody, because the member may have the only copy of those.
 void InSyncList::remove(const object::NodeId& member) {
-  storage::TurnHistory& history = coordinator_.store().elections().history();
+  storage::TurnHistory& history = scheduler_.store().elections().history();
   std::vector<object::NodeId> unlisted = history.unlisted();
   if (!history.forgetful().empty() || std::ranges::contains(unlisted, member)) return;
   unlisted.insert(std::ranges::lower_bound(unlisted, member), member);
@@ -19,14 +19,14 @@ void InSyncList::remove(const object::NodeId& member) {
 }
 
 bool InSyncList::admit(const object::NodeId& member) {
-  storage::TurnHistory& history = coordinator_.store().elections().history();
+  storage::TurnHistory& history = scheduler_.store().elections().history();
   if (!std::ranges::contains(history.unlisted(), member)) [[likely]]
     return syncing_.empty() || !syncing_.contains(member);
   std::vector<object::NodeId> unlisted = history.unlisted();
   std::erase(unlisted, member);
   history.set_unlisted(std::move(unlisted));
   ++syncing_[member];
-  coordinator_.when_synced([this, member] {
+  scheduler_.when_synced([this, member] {
     if (--syncing_[member] == 0) syncing_.erase(member);
   });
   return false;

@@ -43,7 +43,7 @@ bool Inheritance::is_due(const std::vector<Vote>& votes) const {
   size_t witnesses = 0;
   for (const Vote& vote : votes) {
     if (vote.memory == Memory::damaged) continue;
-    if (vote.standing.installed != Ballot()) return false;
+    if (vote.hard_state.installed != Ballot()) return false;
     ++witnesses;
   }
   return witnesses >= parts_.majority() || votes.size() >= parts_.count_remaining(parts_.voters());
@@ -75,9 +75,9 @@ Async<Status> Inheritance::find_source(Predecessor& predecessor) {
       co_await ask_for_closure(parts_.shard, predecessor.group, request, std::move(voters));
   size_t closed = 0;
   for (Vote& vote : votes) {
-    if (vote.standing.closed == Ballot()) continue;
+    if (vote.hard_state.closed == Ballot()) continue;
     ++closed;
-    closed_[predecessor.group] = vote.standing.closed;
+    closed_[predecessor.group] = vote.hard_state.closed;
     if (vote.is_granted) predecessor.source = std::move(vote);
   }
   if (predecessor.source || closed == parts_.count_remaining(predecessor.voters))
@@ -163,7 +163,7 @@ void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecesso
   own.records = parts_.shard.store().intents().encoded(
       [this](const storage::RecordId& id) { return parts_.slots().contains(id.slot); });
   // The tails of closed groups have no term, so any ballot qualifies this replica to replace them.
-  own.standing.complete = {1, own.voter};
+  own.hard_state.complete = {1, own.voter};
   for (const Predecessor& of : predecessors) {
     if (of.source) own.history.rollback.add(of.source->history.rollback);
   }

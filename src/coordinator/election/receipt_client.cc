@@ -25,12 +25,12 @@ constexpr uint64_t kTermWaitUs = 4'000'000;
 }  // namespace
 
 std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
-                                                        const object::NodeId& coordinator) {
+                                                        const object::NodeId& leader) {
   // A receipt proves only that a majority has the write, so it is useless with any other W.
   const cluster::Quorum& quorum = parts_.view->quorum();
   if (group == 0 || quorum.write != quorum.replicas / 2 + 1) return std::nullopt;
   Sender& sender = senders_[group];
-  if (!update_term(group, coordinator, sender)) return std::nullopt;
+  if (!update_term(group, leader, sender)) return std::nullopt;
   while (sender.id == 0) sender.id = parts_.repair.random.next();
   if (sender.voters.empty()) [[unlikely]]
     sender.voters = parts_.voters_of(group);
@@ -41,8 +41,8 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
 }
 
 std::optional<ReceiptClient::Claim> ReceiptClient::open_lasting(uint64_t group,
-                                                                const object::NodeId& coordinator) {
-  std::optional<Claim> claim = open(group, coordinator);
+                                                                const object::NodeId& leader) {
+  std::optional<Claim> claim = open(group, leader);
   if (!claim) return claim;
   close(*claim);
   std::vector<ReceiptId>& reusable = senders_[group].reusable;
@@ -53,25 +53,25 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open_lasting(uint64_t group,
   return claim;
 }
 
-bool ReceiptClient::update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender) {
+bool ReceiptClient::update_term(uint64_t group, const object::NodeId& leader, Sender& sender) {
   Group* const own = parts_.groups.find(group);
   const bool has_promised =
-      own != nullptr && own->is_current() && own->standing().promised >= sender.term;
+      own != nullptr && own->is_current() && own->hard_state().promised >= sender.term;
   if (has_promised) {
-    sender.term = own->standing().promised;
+    sender.term = own->hard_state().promised;
     sender.position = own->voter().position();
   }
   const uint64_t now_us = parts_.now_us();
   const bool was_idle = now_us > sender.asked_us + kTermWaitUs;
   // After a long idle period the cached term may have ended, so it is fetched again.
   if (was_idle && !has_promised) sender.distrusted = sender.term;
-  const bool is_known = sender.term.node == coordinator && sender.term != sender.distrusted;
+  const bool is_known = sender.term.node == leader && sender.term != sender.distrusted;
   if (is_known) sender.unknown_since_us.reset();
   if (is_known && has_promised) [[likely]]
     return true;
   if (!is_known && (!sender.unknown_since_us || was_idle)) sender.unknown_since_us = now_us;
   if (now_us >= sender.asked_us + (is_known ? kTermRefreshUs : kReceiptRetryUs)) {
-    ask_for_term(group, coordinator, [] {});
+    ask_for_term(group, leader, [] {});
   }
   return is_known;
 }
@@ -83,7 +83,7 @@ bool ReceiptClient::expects_term(uint64_t group) const {
   return since_us && parts_.now_us() < *since_us + kTermWaitUs && has_majority(group);
 }
 
-void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinator,
+void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& leader,
                                  std::move_only_function<void()> done) {
   Sender& sender = senders_[group];
   sender.asked_us = parts_.now_us();
@@ -96,7 +96,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
     }
     done();
   };
-  parts_.call(coordinator, group, TermRequest(), kReceiptCallUs, std::move(learn));
+  parts_.call(leader, group, TermRequest(), kReceiptCallUs, std::move(learn));
 }
 
 bool ReceiptClient::has_majority(uint64_t group) const {
@@ -157,8 +157,8 @@ std::vector<object::NodeId> ReceiptClient::voters_to_ask(uint64_t group) const {
   const cluster::SlotGroups::Group* const current = view.groups().find(group);
   if (current == nullptr) return voters;
   if (!has_majority(group)) return {};
-  const object::NodeId& coordinator = view.member(view.coordinator(current->first_slot)).id;
-  std::ranges::stable_partition(voters, [&](const auto& voter) { return voter == coordinator; });
+  const object::NodeId& leader = view.member(view.leader(current->first_slot)).id;
+  std::ranges::stable_partition(voters, [&](const auto& voter) { return voter == leader; });
   return voters;
 }
 

@@ -36,10 +36,10 @@ Receipts::~Receipts() = default;
 // ---- recording
 
 bool Receipts::is_of_term(const ReceiptId& id) const {
-  const Ballot& promised = parts_.state.standing().promised;
+  const Ballot& promised = parts_.state.hard_state().promised;
   const bool has_round =
       promised.round == id.round || runtime::mutant(runtime::Mutant::receipt_term_ignored);
-  return has_round && parts_.is_current() && parts_.standing().is_active &&
+  return has_round && parts_.is_current() && parts_.hard_state().is_active &&
          promised.node == parts_.view().self_id();
 }
 
@@ -83,7 +83,7 @@ void Receipts::prune(Sender& sender) {
 
 void Receipts::begin() {
   if (std::exchange(has_begun_, true)) return;
-  log_ = ReceiptLog(parts_.state.standing().promised, UINT64_MAX);
+  log_ = ReceiptLog(parts_.state.hard_state().promised, UINT64_MAX);
 }
 
 void Receipts::attach(TurnHeader& header, bool is_strict) {
@@ -120,13 +120,13 @@ void Receipts::note_last_turn(const Ballot& term, uint64_t turn) {
 // ---- answering
 
 void Receipts::keep_decided(ReceiptLog log) {
-  decided_.push_front({std::move(log), parts_.standing().promised});
+  decided_.push_front({std::move(log), parts_.hard_state().promised});
   if (decided_.size() > kDecidedTermsMax) decided_.pop_back();
 }
 
 void Receipts::serve(const object::NodeId& from, const ReceiptRequest& request,
                      cluster::Responder<ReceiptResponse> reply) {
-  if (request.term == parts_.state.standing().promised &&
+  if (request.term == parts_.state.hard_state().promised &&
       is_of_term({.round = request.term.round})) {
     sender_of(request.sender, request.term.round).withdrawn.insert(request.number);
   }

@@ -44,14 +44,14 @@ void ReplicaRecovery::begin_following(uint64_t last_turn, const storage::Rollbac
   history.save(parts_.id(), next);
   has_installed_ = true;
   ++gaps_;
-  const storage::Standing& standing = parts_.standing();
-  if (is_new_term && standing.complete == standing.installed) closed_gaps_ = gaps_;
+  const storage::HardState& hard_state = parts_.hard_state();
+  if (is_new_term && hard_state.complete == hard_state.installed) closed_gaps_ = gaps_;
 }
 
 // The new leader needs no catch-up, because its state is by definition the term's initial state.
 void ReplicaRecovery::begin_leading(const storage::Rollback& rollback) {
-  const storage::Standing& standing = parts_.standing();
-  QUORATE_ASSERT(standing.installed.node == parts_.view().self_id());
+  const storage::HardState& hard_state = parts_.hard_state();
+  QUORATE_ASSERT(hard_state.installed.node == parts_.view().self_id());
   parts_.shard.history().resolve_repairs(parts_.slots(), 0);
   begin_following(0, rollback, true);
   closed_gaps_ = gaps_;
@@ -79,12 +79,12 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);
-  const Ballot& term = parts_.standing().installed;
-  if (term.node != parts_.view().self_id() || term != parts_.standing().promised) save(false);
+  const Ballot& term = parts_.hard_state().installed;
+  if (term.node != parts_.view().self_id() || term != parts_.hard_state().promised) save(false);
 }
 
 void ReplicaRecovery::note_incomplete(const object::SlotSet& slots) {
-  if (parts_.standing().installed.node != parts_.view().self_id()) ++gaps_;
+  if (parts_.hard_state().installed.node != parts_.view().self_id()) ++gaps_;
   save(false);
   parts_.shard.groups.note_incomplete(slots);
 }
@@ -92,7 +92,7 @@ void ReplicaRecovery::note_incomplete(const object::SlotSet& slots) {
 // ---- catching up
 
 void ReplicaRecovery::follow(const Ballot& term) {
-  QUORATE_ASSERT(term == parts_.standing().installed);
+  QUORATE_ASSERT(term == parts_.hard_state().installed);
   followed_ = term;
   resume();
 }
@@ -105,9 +105,9 @@ void ReplicaRecovery::stop() {
 }
 
 bool ReplicaRecovery::must_pull() const {
-  const storage::Standing& standing = parts_.standing();
-  if (standing.installed.node == parts_.view().self_id()) return false;
-  return standing.complete != standing.installed ||
+  const storage::HardState& hard_state = parts_.hard_state();
+  if (hard_state.installed.node == parts_.view().self_id()) return false;
+  return hard_state.complete != hard_state.installed ||
          (parts_.shard.may_discard_writes() && closed_gaps_ != gaps_);
 }
 
@@ -124,13 +124,13 @@ void ReplicaRecovery::resume() {
 // The pull also restores turns that this replica acknowledged and then lost, because the leader
 // sends a slot only when its pending changes have committed.
 Async<Status> ReplicaRecovery::catch_up(Ballot term) {
-  QUORATE_ASSERT(parts_.standing().installed == term && parts_.standing().promised == term);
+  QUORATE_ASSERT(parts_.hard_state().installed == term && parts_.hard_state().promised == term);
   if (must_pull()) {
     const uint64_t gaps = gaps_;
-    std::vector<object::NodeId> coordinator{term.node};
-    Status status = co_await repair_.pull(parts_.slots(), std::move(coordinator));
+    std::vector<object::NodeId> leader{term.node};
+    Status status = co_await repair_.pull(parts_.slots(), std::move(leader));
     if (!status) co_return status;
-    storage::Standing next = parts_.standing();
+    storage::HardState next = parts_.hard_state();
     next.complete = term;
     parts_.state.save(next);
     closed_gaps_ = gaps;
@@ -159,7 +159,7 @@ void ReplicaRecovery::pass_barrier() {
   const uint64_t turn = parts_.history().turn;
   if (!barrier_ || turn < barrier_->turn) return;
   const bool is_whole = barrier_->repairs == repairs_ && closed_gaps_ == gaps_ &&
-                        parts_.standing().complete == followed_;
+                        parts_.hard_state().complete == followed_;
   barrier_.reset();
   if (!is_whole) return;
   parts_.shard.history().resolve_repairs(parts_.slots(), turn);

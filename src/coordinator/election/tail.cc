@@ -125,17 +125,17 @@ bool Tail::has_strict_change(const object::Key& key) const {
 bool Tail::is_stale(const object::Key& key) const { return !is_live_ && has_strict_change(key); }
 
 void Tail::label(storage::Ballot term, bool torn) {
-  storage::Standing standing = state_.standing();
-  standing.tail_term = term;
-  standing.torn = torn;
-  state_.save(standing);
+  storage::HardState hard_state = state_.hard_state();
+  hard_state.tail_term = term;
+  hard_state.torn = torn;
+  state_.save(hard_state);
 }
 
 // ---- a live tail
 
 void Tail::follow(const storage::Ballot& term) {
-  const storage::Standing& standing = state_.standing();
-  if (standing.tail_term != term || standing.torn) {
+  const storage::HardState& hard_state = state_.hard_state();
+  if (hard_state.tail_term != term || hard_state.torn) {
     QUORATE_ASSERT(empty());
     label(term, false);
   }
@@ -179,8 +179,8 @@ void Tail::add(uint64_t turn, std::string_view keys) {
 }
 
 void Tail::commit(const storage::Ballot& term, uint64_t turn) {
-  const storage::Standing& standing = state_.standing();
-  if (standing.tail_term != term || standing.torn || has_copies_) return;
+  const storage::HardState& hard_state = state_.hard_state();
+  if (hard_state.tail_term != term || hard_state.torn || has_copies_) return;
   state_.retire(turn);
   while (!waiters_.empty() && waiters_.front().turn <= turn) {
     Shareable done = std::move(waiters_.front().done);
@@ -201,8 +201,8 @@ void Tail::freeze() {
 // that term, which whoever replaces them must have.
 void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
-  const storage::Standing& standing = state_.standing();
-  label(std::max(standing.tail_term, standing.installed), standing.torn);
+  const storage::HardState& hard_state = state_.hard_state();
+  label(std::max(hard_state.tail_term, hard_state.installed), hard_state.torn);
   repaired_by_.clear();
   has_copies_ = true;
   TailKeys added;
@@ -215,7 +215,7 @@ void Tail::extend(std::string_view keys) {
 
 void Tail::tear() {
   extend({});
-  label(state_.standing().tail_term, true);
+  label(state_.hard_state().tail_term, true);
 }
 
 void Tail::note_discard() { extend(entry_of(kDiscardFlag, state_.group().slots.first(), {})); }

@@ -21,7 +21,7 @@ constexpr uint64_t kRemovalDelayUsPerKey = 10;
 }  // namespace
 
 Async<Status> TailRepair::run(Task task) {
-  QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.standing().promised == task.ballot);
+  QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.hard_state().promised == task.ballot);
   TailKeys own = parts_.tail.keys(), adopted;
   // First let each source fetch this replica's loose changes of the adopted keys. If the copy is
   // interrupted, the source's state will replace those keys, and the changes would be lost.
@@ -61,7 +61,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   const uint64_t tail_version = parts_.state.tail_version();
   ShareRequest request{ballot, {}, {}};
   Status status = co_await request_access(tail.source, std::move(request));
-  if (!status || parts_.standing().torn) co_return status;
+  if (!status || parts_.hard_state().torn) co_return status;
 
   TailKeys keys;
   bool may_stage = keys.add(tail.keys, parts_.shape()) && keys.flushed.empty();
@@ -100,7 +100,7 @@ Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
           return false;
         }
         reach(runtime::Probe::tail_staged);
-        receipts_.forget(parts_.standing().tail_term);
+        receipts_.forget(parts_.hard_state().tail_term);
         parts_.shard.store().update_intents(tail.records);
         parts_.tail.allow_repairs({tail.source});
         return true;

@@ -120,12 +120,12 @@ void TermLeases::update(Group& group) const {
 
 // A replica whose view names another leader grants nothing, so that it can soon vote for that one.
 bool TermLeases::grant(Group& group, const object::NodeId& to) const {
-  const storage::Standing& standing = group.standing();
-  if (!group.is_current() || !standing.is_active || standing.promised.node != to ||
+  const storage::HardState& hard_state = group.hard_state();
+  if (!group.is_current() || !hard_state.is_active || hard_state.promised.node != to ||
       !group.parts().is_chosen(to) || group.voter().may_have_forgotten_promises()) {
     return false;
   }
-  group.lease().granted_to = standing.promised;
+  group.lease().granted_to = hard_state.promised;
   group.lease().granted_until_us = parts_.loop().clock().latest_us() + kLeaseUs;
   return true;
 }
@@ -137,7 +137,7 @@ void TermLeases::serve(const object::NodeId& from, const Request& request,
     Group* const group = parts_.groups.find(id.group);
     const Ballot term{id.round, from};
     const bool is_granted =
-        renews && group != nullptr && group->standing().promised == term && grant(*group, from);
+        renews && group != nullptr && group->hard_state().promised == term && grant(*group, from);
     if (!renews && group != nullptr && group->lease().granted_to == term) {
       group->lease().granted_until_us = 0;
     }

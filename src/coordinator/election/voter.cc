@@ -40,7 +40,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
                     !may_have_forgotten_promises() && parts_.host().may_hand_over(parts_.slots());
   if (vote.is_granted && request.ballot != Ballot()) {
     promise(request.ballot);
-    vote.standing = standing();
+    vote.hard_state = hard_state();
     vote.tail = parts_.tail.encoded();
     vote.receipts = receipts_.log();
     parts_.shard.groups.add_records(parts_.slots(), vote);
@@ -50,7 +50,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
 
 // A group that has promised nothing yet continues the ballots of the groups that it replaces.
 Ballot Voter::promised() const {
-  if (standing().is_active) return standing().promised;
+  if (hard_state().is_active) return hard_state().promised;
   return parts_.shard.groups.promised_in(parts_.slots());
 }
 
@@ -58,8 +58,8 @@ void Voter::promise(const Ballot& ballot) {
   stop();
   receipts_.begin();
   QUORATE_ASSERT(ballot > promised());
-  if (!standing().is_active) parts_.shard.groups.activate(parts_.id());
-  storage::Standing next = standing();
+  if (!hard_state().is_active) parts_.shard.groups.activate(parts_.id());
+  storage::HardState next = hard_state();
   next.promised = ballot;
   parts_.state.save(next);
   position_ = 0;
@@ -92,9 +92,9 @@ Async<Status> Voter::poll_voters() {
   const std::vector<object::NodeId> voters = parts_.voters();
   for (const object::NodeId& voter : voters) {
     if (voter == parts_.view().self_id() || !parts_.remains(voter)) continue;
-    const std::optional<Vote> vote = co_await ask_for_standing(parts_, voter, kPollTimeoutUs);
+    const std::optional<Vote> vote = co_await ask_for_hard_state(parts_, voter, kPollTimeoutUs);
     if (!vote) co_return runtime::fail("a voter does not respond");
-    highest = std::max(highest, vote->standing.promised);
+    highest = std::max(highest, vote->hard_state.promised);
   }
   if (!parts_.takes_part()) co_return runtime::fail("the group has been replaced");
   if (highest > promised()) promise(highest);
@@ -107,7 +107,8 @@ Async<Status> Voter::poll_voters() {
 
 bool Voter::has_foreign_tail() const {
   if (installation_.is_running()) return true;
-  return !parts_.tail.empty() && (standing().torn || standing().tail_term != standing().promised);
+  return !parts_.tail.empty() &&
+         (hard_state().torn || hard_state().tail_term != hard_state().promised);
 }
 
 void Voter::note_committed(uint64_t turn) {
@@ -115,17 +116,17 @@ void Voter::note_committed(uint64_t turn) {
   position_ = std::max(position_, turn);
   if (end_catch_up_) std::exchange(end_catch_up_, nullptr)({});
   if (has_foreign_tail()) return;
-  parts_.tail.follow(standing().promised);
-  parts_.tail.commit(standing().promised, turn);
+  parts_.tail.follow(hard_state().promised);
+  parts_.tail.commit(hard_state().promised, turn);
 }
 
 // A turn's higher ballot is promised without a vote, because only an elected leader sends turns.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
-  const bool is_promised = standing().is_active && header.ballot == standing().promised;
+  const bool is_promised = hard_state().is_active && header.ballot == hard_state().promised;
   if (is_promised) note_committed(header.committed);
   if (header.ballot < parts_.history().rollback.ballot) return Acceptance::superseded;
-  const bool follows = standing().installed == header.ballot && !installation_.is_running();
+  const bool follows = hard_state().installed == header.ballot && !installation_.is_running();
   if (!recovery_.accepts_turns() ||
       (is_promised && parts_.shard.may_discard_writes() && !follows)) {
     return Acceptance::not_yet;
@@ -144,7 +145,7 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 
 void Voter::accept(const TurnHeader& header) {
   QUORATE_ASSERT(recovery_.accepts_turns());
-  if (standing().is_active && header.ballot == standing().promised && header.turn > position_) {
+  if (hard_state().is_active && header.ballot == hard_state().promised && header.turn > position_) {
     // With W <= N/2, keep turns without keys out of the tail. They would hold up the change feeds
     // while the cluster has no majority.
     const bool has_keys =
@@ -153,15 +154,15 @@ void Voter::accept(const TurnHeader& header) {
     position_ = header.turn;
     last_turn_us_ = parts_.shard.now_us();
   }
-  if (header.ballot == standing().installed) recovery_.note_turn(header.turn, header.previous);
+  if (header.ballot == hard_state().installed) recovery_.note_turn(header.turn, header.previous);
   receipts_.accept(header);
 }
 
 // Refuses a loose change during an election, or of a key with an uncommitted strict change. The new
 // leader may not have fetched it, and could then lose it by replacing the key.
 bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
-  const Ballot& ballot = standing().promised;
-  const bool is_electing = ballot != standing().installed && ballot.node != from &&
+  const Ballot& ballot = hard_state().promised;
+  const bool is_electing = ballot != hard_state().installed && ballot.node != from &&
                            ballot.node != parts_.view().self_id() && parts_.is_healthy(ballot.node);
   return !is_electing && !parts_.tail.has_strict_change({change.key, 0, change.slot, change.db});
 }
@@ -176,14 +177,14 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
     return reply(Installation::failed);
   }
   if (ballot > promised()) promise(ballot);
-  if (!standing().is_active || ballot != standing().promised) {
+  if (!hard_state().is_active || ballot != hard_state().promised) {
     return reply(Installation::superseded);
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   // An established term's tail is committed, and needs no copy.
   if (committed_) request.tail.clear();
-  if (standing().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
+  if (hard_state().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     waiting_.push_back(reply);
     if (installation_.is_running()) return;
     installation_ = run_installation(std::move(request));
@@ -191,8 +192,8 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   }
   recovery_.lift_quarantines(request.rollback);
   recovery_.follow(ballot);
-  const bool is_complete = standing().complete == ballot;
-  parts_.shard.coordinator.after_journal([reply, is_complete] {
+  const bool is_complete = hard_state().complete == ballot;
+  parts_.shard.scheduler.after_journal([reply, is_complete] {
     reply(is_complete ? Installation::complete : Installation::installed);
   });
 }
@@ -207,7 +208,7 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
 // change. Then an absent voter's tail can still be replaced if the leader loses its disk.
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term;
-  const bool catches_up = !committed_ && standing().installed != ballot;
+  const bool catches_up = !committed_ && hard_state().installed != ballot;
   Status status = co_await transfer(request, catches_up);
   if (!status) {
     spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
@@ -216,7 +217,7 @@ Async<Status> Voter::run_installation(InstallRequest request) {
   }
   finish_installation(request, catches_up && !committed_);
   runtime::Future<bool> is_synced(parts_.loop());
-  parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+  parts_.shard.scheduler.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;
   respond_to_installation(Installation::installed);
   co_return Status();
@@ -227,7 +228,7 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   const Ballot ballot = request.term;
   const bool drops_slots = must_drop_slots(request);
   const bool has_old_tail =
-      !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot);
+      !parts_.tail.empty() && (hard_state().torn || hard_state().tail_term != ballot);
   if (!has_old_tail && !drops_slots && !catches_up && request.tail.empty()) co_return Status();
   TailRepair::Task task{ballot, {}, {ballot.node}, std::nullopt};
   task.is_established = committed_.has_value();
@@ -242,7 +243,7 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
     status = co_await divergence_.drop(parts_.slots(), ballot.node, request.rollback.end);
     if (!status) co_return status;
   }
-  const bool is_adopted = !drops_slots && !standing().torn && (is_source_ || !has_old_tail);
+  const bool is_adopted = !drops_slots && !hard_state().torn && (is_source_ || !has_old_tail);
   if (!is_adopted && !parts_.tail.empty()) task.discards_from = ballot.node;
   if (!request.tail.empty()) task.adopted.push_back({ballot.node, request.tail, request.records});
   status = co_await repair_.run(task);
@@ -258,21 +259,21 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
 }
 
 // Pulls all slots from the new leader. The wait ends early if other voters establish the term.
-Async<Status> Voter::catch_up(object::NodeId winner) {
+Async<Status> Voter::catch_up(object::NodeId leader) {
   runtime::Future<Status> pulled(parts_.loop());
   end_catch_up_ = pulled.setter();
-  parts_.shard.puller.pull_urgently(parts_.slots(), {winner}, pulled.setter());
+  parts_.shard.puller.pull_urgently(parts_.slots(), {leader}, pulled.setter());
   co_return co_await pulled;
 }
 
 void Voter::finish_installation(const InstallRequest& request, bool is_complete) {
   const Ballot& term = request.term;
-  QUORATE_ASSERT(standing().is_active && standing().promised == term);
-  QUORATE_ASSERT(standing().installed <= term);
+  QUORATE_ASSERT(hard_state().is_active && hard_state().promised == term);
+  QUORATE_ASSERT(hard_state().installed <= term);
   spdlog::log(parts_.log_level(), "This node follows node {} in term {} of the group of slot {}",
               object::node_id_text(term.node).substr(0, 12), term.round, parts_.slots().first());
   parts_.shard.store().update_intents(request.records);
-  storage::Standing next = standing();
+  storage::HardState next = hard_state();
   const bool is_new_term = std::exchange(next.installed, term) != term;
   if (is_complete) next.complete = term;
   parts_.state.save(next);
@@ -283,13 +284,13 @@ void Voter::finish_installation(const InstallRequest& request, bool is_complete)
 
 void Voter::respond_to_installation(Installation result) {
   if (waiting_.empty()) return;
-  parts_.shard.coordinator.after_journal([replies = std::exchange(waiting_, {}), result] {
+  parts_.shard.scheduler.after_journal([replies = std::exchange(waiting_, {}), result] {
     for (const cluster::Responder<Installation>& reply : replies) reply(result);
   });
 }
 
-Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts, object::NodeId voter,
-                                            uint64_t timeout_us) {
+Async<std::optional<Vote>> ask_for_hard_state(const ElectionParts& parts, object::NodeId voter,
+                                              uint64_t timeout_us) {
   runtime::Future<std::optional<Vote>> vote(parts.loop());
   parts.call(voter, VoteRequest{{}, !parts.is_current()}, timeout_us,
              [voter, set = vote.setter()](cluster::CallResult<Vote> given) {

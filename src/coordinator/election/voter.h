@@ -64,7 +64,7 @@ class Voter {
   void note_damage() { has_polled_ = has_requested_records_ = false; }
 
  private:
-  const storage::Standing& standing() const { return parts_.state.standing(); }
+  const storage::HardState& hard_state() const { return parts_.state.hard_state(); }
   Ballot promised() const;
   void promise(const Ballot& ballot);
   bool has_foreign_tail() const;
@@ -72,7 +72,7 @@ class Voter {
   bool must_drop_slots(const InstallRequest& request) const;
   runtime::Async<runtime::Status> run_installation(InstallRequest request);
   runtime::Async<runtime::Status> transfer(const InstallRequest& request, bool catches_up);
-  runtime::Async<runtime::Status> catch_up(object::NodeId winner);
+  runtime::Async<runtime::Status> catch_up(object::NodeId leader);
   runtime::Async<runtime::Status> poll_voters();
   void finish_installation(const InstallRequest& request, bool is_complete);
   void respond_to_installation(Installation result);
@@ -96,7 +96,7 @@ class Voter {
 
 // Asks another voter for its hard state by a pre-vote, which binds it to nothing. REQUIRES: the
 // parts outlive the coroutine.
-runtime::Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts,
-                                                     object::NodeId voter, uint64_t timeout_us);
+runtime::Async<std::optional<Vote>> ask_for_hard_state(const ElectionParts& parts,
+                                                       object::NodeId voter, uint64_t timeout_us);
 
 }  // namespace quorate::coordinator

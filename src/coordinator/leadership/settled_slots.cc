@@ -43,13 +43,13 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   retry_now();
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
   const auto kept = [&](uint16_t slot) {
-    return before != nullptr && !before->alone() && before->self_coordinates(slot) &&
-           view_->self_coordinates(slot) && (same_ring || same_replicas(*view_, *before, slot));
+    return before != nullptr && !before->alone() && before->self_leads(slot) &&
+           view_->self_leads(slot) && (same_ring || same_replicas(*view_, *before, slot));
   };
   std::vector<bool> doubtful(view_->members().size(), true);
   if (before != nullptr) doubtful = members_in_doubt(*view_, *before);
-  object::SlotSet own = view_->self_coordinated();
-  if (before != nullptr) own.add(before->self_coordinated());
+  object::SlotSet own = view_->self_led_slots();
+  if (before != nullptr) own.add(before->self_led_slots());
   own.for_each_of_shard(shard_, shards_, [&](uint16_t slot) {
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
     if (!kept(slot)) since_us_[slot] = 0;  // Commands wait afresh for the new leader.
@@ -84,7 +84,7 @@ void SettledSlots::unsettle(uint16_t slot) {
   // A running pull stops counting towards the limit, because its source may be down.
   if (settling_[slot]) --settling_count_;
   settling_.reset(slot);
-  if (queued_[slot] || !view_->self_coordinates(slot)) return;
+  if (queued_[slot] || !view_->self_leads(slot)) return;
   queued_.set(slot);
   unclaimed_.push_back(slot);
 }
@@ -100,13 +100,13 @@ void SettledSlots::advance() {
 }
 
 void SettledSlots::claim(uint16_t slot) {
-  const bool coordinates = !view_->alone() && view_->self_coordinates(slot);
-  if (coordinates && !parts_.claim(slot)) {
+  const bool leads = !view_->alone() && view_->self_leads(slot);
+  if (leads && !parts_.claim(slot)) {
     refused_.push_back(slot);
     return retry_later();
   }
   queued_.reset(slot);
-  if (!coordinates) return;
+  if (!leads) return;
   claimed_.set(slot);
   unpulled_.push_back({slot, generation_[slot]});
 }
@@ -174,7 +174,7 @@ void SettledSlots::retry() {
 
 // Whether this node leads the slot, and the slot became unsettled less than kWaitUs ago.
 bool SettledSlots::is_fresh(uint16_t slot) const {
-  return view_ != nullptr && view_->self_coordinates(slot) && now_us() < since_us_[slot] + kWaitUs;
+  return view_ != nullptr && view_->self_leads(slot) && now_us() < since_us_[slot] + kWaitUs;
 }
 
 void SettledSlots::when_claimed(uint16_t slot, runtime::Task task) {

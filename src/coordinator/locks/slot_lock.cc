@@ -11,7 +11,7 @@
 
 namespace quorate::coordinator {
 
-SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
+SlotLock::SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
                    SlotLockTable::Stay stay, bool is_atomic)
     : origin_(origin), stay_(stay), is_atomic_(is_atomic) {
   visits_.resize(origin.shards().size());
@@ -31,8 +31,8 @@ SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
   }
 }
 
-SlotLock::SlotLock(ShardCoordinator& origin) : origin_(origin), all_slots_(true) {
-  for (ShardCoordinator* shard : origin.shards()) visits_.emplace_back().shard = shard;
+SlotLock::SlotLock(ShardScheduler& origin) : origin_(origin), all_slots_(true) {
+  for (ShardScheduler* shard : origin.shards()) visits_.emplace_back().shard = shard;
 }
 
 void SlotLock::take(bool writes, Taken taken, size_t bytes) {
@@ -42,7 +42,7 @@ void SlotLock::take(bool writes, Taken taken, size_t bytes) {
   visit_next(origin_);
 }
 
-void SlotLock::visit_next(ShardCoordinator& from) {
+void SlotLock::visit_next(ShardScheduler& from) {
   if (next_ == visits_.size()) {
     if (&from != &origin_) {
       return origin_.loop().post([self = shared_from_this()] { self->visit_next(self->origin_); });
@@ -160,7 +160,7 @@ void SlotLock::release_elsewhere(bool changed) {
 
 // Journals the end marker. It must not become durable before the other shards' changes, so their
 // journals become dependencies, unless appendfsync always has synced them already.
-void SlotLock::mark_done(ShardCoordinator& shard) {
+void SlotLock::mark_done(ShardScheduler& shard) {
   storage::CommitRecords& records = shard.store().commit_records();
   boost::container::small_vector<unsigned, 8> others;
   for (const Visit& visit : visits_) {
@@ -170,7 +170,7 @@ void SlotLock::mark_done(ShardCoordinator& shard) {
   if (!others.empty() && !shard.syncs_always()) {
     if (!records.dependencies().is_connected()) {
       std::vector<storage::ShardStore*> stores;
-      for (ShardCoordinator* const each : shard.shards()) stores.push_back(&each->store());
+      for (ShardScheduler* const each : shard.shards()) stores.push_back(&each->store());
       records.dependencies().connect(std::move(stores));
     }
     records.dependencies().add({others.data(), others.size()});
@@ -180,7 +180,7 @@ void SlotLock::mark_done(ShardCoordinator& shard) {
 }
 
 void SlotLock::release(Visit& visit, bool changed) {
-  ShardCoordinator& shard = *visit.shard;
+  ShardScheduler& shard = *visit.shard;
   if (all_slots_) changed = shard.store().log().end_part() || changed;
   if (changed && transaction_id_ != 0) mark_done(shard);
   if (unsynced_ != nullptr) shard.store().commit_records().count_when_synced(unsynced_);

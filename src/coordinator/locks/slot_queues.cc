@@ -8,7 +8,7 @@
 
 namespace quorate::coordinator {
 
-void SlotQueues::add(std::vector<object::Key> keys, ShardCoordinator::Run run) {
+void SlotQueues::add(std::vector<object::Key> keys, ShardScheduler::Run run) {
   QUORATE_ASSERT(!keys.empty());
   const uint16_t slot = keys.front().slot;
   std::list<Task>& queue = queues_[slot];
@@ -35,11 +35,11 @@ void SlotQueues::run_queued(uint16_t slot) {
     if (queue.empty()) {
       queues_.erase(slot);
     } else {
-      coordinator_.loop().post([this, slot] { run_queued(slot); });
+      scheduler_.loop().post([this, slot] { run_queued(slot); });
     }
     lock->end();
   };
-  std::make_shared<SlotLock>(coordinator_, keys)->take(false, locked);
+  std::make_shared<SlotLock>(scheduler_, keys)->take(false, locked);
 }
 
 }  // namespace quorate::coordinator

@@ -7,29 +7,29 @@
 #include <unordered_map>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 
 namespace quorate::coordinator {
 
 class SlotQueues {
  public:
-  explicit SlotQueues(ShardCoordinator& coordinator) : coordinator_(coordinator) {}
+  explicit SlotQueues(ShardScheduler& scheduler) : scheduler_(scheduler) {}
 
   bool empty() const { return queues_.empty(); }
   bool has_tasks(uint16_t slot) const { return queues_.contains(slot); }
   // Calls `run`, possibly at once; its argument is an error if a key could not be loaded. REQUIRES:
   // there is a key, all keys are in one slot of this shard, and their names stay valid until then.
-  void add(std::vector<object::Key> keys, ShardCoordinator::Run run);
+  void add(std::vector<object::Key> keys, ShardScheduler::Run run);
 
  private:
   struct Task {
     std::vector<object::Key> keys;
-    ShardCoordinator::Run run;
+    ShardScheduler::Run run;
   };
 
   void run_queued(uint16_t slot);
 
-  ShardCoordinator& coordinator_;
+  ShardScheduler& scheduler_;
   std::unordered_map<uint16_t, std::list<Task>> queues_;  // No queue is empty.
 };
 

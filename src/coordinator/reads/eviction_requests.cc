@@ -42,9 +42,9 @@ struct EvictionRequests::Served {
   size_t open = 1;  // counts the loads of cold keys, plus one until all have started
 };
 
-EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
+EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardScheduler& scheduler,
                                    const CatchUp& catch_up)
-    : calls_(calls), coordinator_(coordinator), store_(coordinator.store()), catch_up_(catch_up) {
+    : calls_(calls), scheduler_(scheduler), store_(scheduler.store()), catch_up_(catch_up) {
   calls_.serve<Victims>(
       [this](const object::NodeId&, const Victims& victims, auto reply) { serve(victims, reply); });
 }
@@ -61,14 +61,14 @@ void EvictionRequests::set_view(std::shared_ptr<const cluster::ClusterView> view
 
 // A node requests no evictions while it catches up, because the removals it lacks will free memory.
 bool EvictionRequests::may_request(uint16_t slot) const {
-  const cluster::ClusterView::Place place = view_->coordinator(slot);
+  const cluster::ClusterView::Place place = view_->leader(slot);
   if (place == view_->self() || place == cluster::ClusterView::kNobody) return false;
   return view_->member(place).healthy() && view_->self_is_alive() && !catch_up_.behind() &&
          std::ranges::contains(view_->preference_list(slot), view_->self());
 }
 
 void EvictionRequests::request(storage::EvictionRequest request) {
-  const object::NodeId& to = view_->member(view_->coordinator(request.slot)).id;
+  const object::NodeId& to = view_->member(view_->leader(request.slot)).id;
   const storage::Entry* const entry = store_.find(request.key());
   unsent_[to].push_back({std::move(request), entry == nullptr ? 0 : entry->hlc()});
 }
@@ -93,7 +93,7 @@ void EvictionRequests::send(const object::NodeId& to, Batch batch) {
 // A key that the response does not cover has failed.
 void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) {
   const bool had_failed = !failed_.empty();
-  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
+  const uint64_t now_us = scheduler_.loop().clock().monotonic_us();
   for (size_t i = 0; i < batch.size(); ++i) {
     Open& open = batch[i];
     const Outcome response = i < outcomes.size() ? outcomes[i] : Outcome();
@@ -108,7 +108,7 @@ void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) 
   }
   end_removed();
   if (had_failed || failed_.empty()) return;
-  retry_ = coordinator_.loop().start_timer(kEvictionRetryUs, 0, [this] { end_failed(); });
+  retry_ = scheduler_.loop().start_timer(kEvictionRetryUs, 0, [this] { end_failed(); });
 }
 
 void EvictionRequests::end_failed() {
@@ -118,7 +118,7 @@ void EvictionRequests::end_failed() {
 // Completes the requests whose keys are gone here. The removal may be applied long after the
 // response, if it waits for memory or behind a change that loads a cold key.
 void EvictionRequests::end_removed() {
-  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
+  const uint64_t now_us = scheduler_.loop().clock().monotonic_us();
   for (; !evicted_.empty(); evicted_.pop_front()) {
     const Open& open = evicted_.front();
     const storage::Entry* const entry = store_.find(open.request.key());
@@ -128,7 +128,7 @@ void EvictionRequests::end_removed() {
   }
 }
 
-// ---- the coordinator
+// ---- the leader
 
 void EvictionRequests::serve(const Victims& victims, cluster::Responder<Victims::Response> reply) {
   const storage::StoreShape& shape = store_.shape();
@@ -154,7 +154,7 @@ void EvictionRequests::serve(const Victims& victims, cluster::Responder<Victims:
 
 void EvictionRequests::respond_if_complete(Served& served) {
   if (--served.open != 0) return;
-  coordinator_.after_turn(coordinator_.loop(), [served = std::move(served)] mutable {
+  scheduler_.after_turn(scheduler_.loop(), [served = std::move(served)] mutable {
     served.reply({std::move(served.responses)});
   });
 }

@@ -1,8 +1,8 @@
 // EvictionRequests lets a follower whose memory is full ask the leaders of its chosen keys to evict
 // them, and serves such requests from others (storage/store/eviction_request.h).
 //
-// The requests of a turn form one batch for each coordinator. The replica counts a key as freed
-// until it has applied the removal, which can be later than the response. Thread: the shard's. See
+// The requests of a turn form one batch for each leader. The replica counts a key as freed until it
+// has applied the removal, which can be later than the response. Thread: the shard's. See
 // docs/internals/eviction.md, "In a cluster".
 #pragma once
 
@@ -15,7 +15,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/storage/store/eviction_request.h"
 
@@ -24,8 +24,7 @@ namespace quorate::coordinator {
 class EvictionRequests final : private storage::EvictionRequester {
  public:
   // REQUIRES: all outlive it.
-  EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
-                   const CatchUp& catch_up);
+  EvictionRequests(cluster::PeerCalls& calls, ShardScheduler& scheduler, const CatchUp& catch_up);
   ~EvictionRequests() override;
   EvictionRequests(const EvictionRequests&) = delete;
   EvictionRequests& operator=(const EvictionRequests&) = delete;
@@ -58,7 +57,7 @@ class EvictionRequests final : private storage::EvictionRequester {
   void respond_if_complete(Served& served);
 
   cluster::PeerCalls& calls_;
-  ShardCoordinator& coordinator_;
+  ShardScheduler& scheduler_;
   storage::ShardStore& store_;
   const CatchUp& catch_up_;
   std::shared_ptr<const cluster::ClusterView> view_;

@@ -41,7 +41,7 @@ struct QuorumReads::Check {
   const boost::container::small_vector<char, 48> name;
   object::Key key;
   unsigned quorum = 0;  // R
-  ShardCoordinator::Run done;
+  ShardScheduler::Run done;
   uint64_t digest = 0;   // the local digest, which the replicas compare with theirs
   unsigned missing = 0;  // agreeing responses that are still needed
   unsigned open = 0;     // requests that may still bring such a response
@@ -75,7 +75,7 @@ void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
 
 // ---- reading
 
-void QuorumReads::check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done) {
+void QuorumReads::check(const object::Key& key, unsigned read_quorum, ShardScheduler::Run done) {
   ++statistics_.checks;
   if (view_ == nullptr || view_->alone()) return done({});
   if (read_quorum <= 1 && !is_behind(key.slot)) return done({});
@@ -86,7 +86,7 @@ void QuorumReads::check(const object::Key& key, unsigned read_quorum, ShardCoord
 }
 
 uint64_t QuorumReads::digest_of(const object::Key& key) const {
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   const storage::Entry* const entry = store.find(key);
   if (entry == nullptr) return 0;
   if (const uint64_t shown = store.digest_of(*entry); shown != 0) return shown;
@@ -110,7 +110,7 @@ void QuorumReads::begin(const CheckRef& check) {
   check->missing = std::min(quorum, all) - 1;
   check->candidates.clear();
   check->next = 0;
-  const ClusterView::Place first = stand_ins.empty() ? view_->coordinator(slot) : stand_ins[0];
+  const ClusterView::Place first = stand_ins.empty() ? view_->leader(slot) : stand_ins[0];
   if (first != view_->self() && first != ClusterView::kNobody) check->candidates.push_back(first);
   for (const bool healthy : {true, false}) {
     for (const ClusterView::Place place : list) {
@@ -183,7 +183,7 @@ void QuorumReads::send(const BatchRef& batch) {
     out.sized(check->key.name);
     out.fixed64(check->digest);
   }
-  batch->sent_us = parts_.coordinator.loop().clock().monotonic_us();
+  batch->sent_us = parts_.scheduler.loop().clock().monotonic_us();
   // An unhealthy replica is used only for lack of others. It may still respond, but gets less time.
   const uint64_t timeout_us =
       view_->is_healthy(batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
@@ -201,11 +201,11 @@ void QuorumReads::send(const BatchRef& batch) {
 // to every poll.
 void QuorumReads::arm_hedge_timer() {
   if (hedge_ != nullptr || in_flight_.empty()) return;
-  const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
+  const uint64_t now = parts_.scheduler.loop().clock().monotonic_us();
   const bool lately = hedged_us_ != 0 && now < hedged_us_ + kLatelyUs;
   const uint64_t delay_us =
       std::max(lately ? kHedgeTimerLatelyUs : kHedgeTimerUs, response_times_.hedge_delay_us());
-  parts_.coordinator.loop().start_once(hedge_, delay_us, [this] {
+  parts_.scheduler.loop().start_once(hedge_, delay_us, [this] {
     hedge_late_batches();
     arm_hedge_timer();
   });
@@ -213,7 +213,7 @@ void QuorumReads::arm_hedge_timer() {
 
 // Sends hedged requests for the batches whose responses are late.
 void QuorumReads::hedge_late_batches() {
-  const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
+  const uint64_t now = parts_.scheduler.loop().clock().monotonic_us();
   const uint64_t delay_us = response_times_.hedge_delay_us();
   for (; !in_flight_.empty(); in_flight_.pop_front()) {
     const Batch& oldest = *in_flight_.front();
@@ -227,7 +227,7 @@ void QuorumReads::hedge(const Batch& batch) {
   for (const CheckRef& check : batch.checks) {
     if (!check->waits() || !next_is_healthy(*check)) continue;
     request_next(check);
-    hedged_us_ = parts_.coordinator.loop().clock().monotonic_us();
+    hedged_us_ = parts_.scheduler.loop().clock().monotonic_us();
     ++statistics_.hedged;
   }
 }
@@ -236,14 +236,14 @@ void QuorumReads::on_response(Batch& batch, cluster::PeerCalls::Response respons
   const std::vector<CheckRef> checks = std::exchange(batch.checks, {});
   object::ByteReader in(response ? *response : std::string_view());
   if (response) {
-    const uint64_t took_us = parts_.coordinator.loop().clock().monotonic_us() - batch.sent_us;
+    const uint64_t took_us = parts_.scheduler.loop().clock().monotonic_us() - batch.sent_us;
     latency_.record(took_us, checks.size());
     response_times_.record(batch.to, took_us);
   }
   std::vector<std::pair<CheckRef, uint64_t>> differing;
   for (size_t i = 0; i < checks.size(); ++i) {
     const CheckRef& check = checks[i];
-    parts_.coordinator.store().prefetch_ahead(
+    parts_.scheduler.store().prefetch_ahead(
         i, checks.size(), storage::ShardStore::For::look_up,
         [&](size_t j) -> const auto& { return checks[j]->key; });
     const uint8_t result = in.byte();
@@ -312,7 +312,7 @@ void QuorumReads::one_agrees(const CheckRef& check) {
 // something, and is repaired in turn.
 void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint64_t theirs) {
   if (!check->done) return;
-  parts_.coordinator.when_ready(
+  parts_.scheduler.when_ready(
       check->key, [this, from, check, theirs](const runtime::Status& status) {
         if (!status) return fail(check);
         ++statistics_.repaired_here;
@@ -328,7 +328,7 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
             return one_agrees(check);
           check->offered.emplace_back(from, ours);
         }
-        const bool shown = storage::is_visible(parts_.coordinator.store().find(check->key));
+        const bool shown = storage::is_visible(parts_.scheduler.store().find(check->key));
         std::string scratch;
         const auto state = state_of(check->key, scratch);
         if (!state) return after_repair(check, ours);
@@ -344,7 +344,7 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
 // absent here, only the slot's flushes can show that it was removed.
 std::optional<object::Change> QuorumReads::state_of(const object::Key& key,
                                                     std::string& scratch) const {
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   try {
     auto change = store.merger().state_of(key, scratch, storage::Merger::Ranges::yes);
     return change ? change : store.contexts().flushes_of(key.slot, key.db, scratch);
@@ -367,10 +367,10 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   writer.finish(body);
   auto push = [this, to, body = std::move(body), done = std::move(done)](bool shareable) mutable {
     if (!shareable) return done(false);
-    if (!parts_.coordinator.syncs_always()) {
+    if (!parts_.scheduler.syncs_always()) {
       return parts_.replicator.push(to, body, std::move(done));
     }
-    parts_.coordinator.after_journal(
+    parts_.scheduler.after_journal(
         [this, to, body = std::move(body), done = std::move(done)]() mutable {
           parts_.replicator.push(to, body, std::move(done));
         });
@@ -382,7 +382,7 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
 // and W is at most two. Otherwise the read starts again.
 void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
   if (!check->done) return;
-  parts_.coordinator.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
+  parts_.scheduler.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
     if (!status) return fail(check);
     const bool enough = check->missing == 1 && check->quorum <= 2 && two_copies_are_quorum();
     if (!enough) return restart(check);
@@ -412,15 +412,15 @@ void QuorumReads::restart(const CheckRef& check) {
 // Gossip will soon correct one of the two views, so the read is retried after a delay.
 void QuorumReads::restart_later(const CheckRef& check) {
   later_.push_back(check);
-  parts_.coordinator.loop().start_once(restart_timer_, kReadRestartUs, [this] {
+  parts_.scheduler.loop().start_once(restart_timer_, kReadRestartUs, [this] {
     for (const CheckRef& due : std::exchange(later_, {})) restart(due);
   });
 }
 
 void QuorumReads::agreed(const CheckRef& check) {
   if (!check->done) return;
-  if (parts_.coordinator.ready({&check->key, 1})) return agreed_and_ready(check);
-  parts_.coordinator.when_ready(check->key, [this, check](const runtime::Status& status) {
+  if (parts_.scheduler.ready({&check->key, 1})) return agreed_and_ready(check);
+  parts_.scheduler.when_ready(check->key, [this, check](const runtime::Status& status) {
     if (!check->done) return;
     if (!status) return fail(check);
     agreed_and_ready(check);
@@ -437,7 +437,7 @@ void QuorumReads::agreed_and_ready(const CheckRef& check) {
     return restart(check);
   }
   if (!holder_may_lack(check->key)) return finish(check, {});
-  if (view_->self_coordinates(check->key.slot)) return restart(check);
+  if (view_->self_leads(check->key.slot)) return restart(check);
   finish(check, runtime::fail(runtime::ErrorCode::try_again,
                               "the key has changed while its replicas were compared"));
 }
@@ -449,7 +449,7 @@ bool QuorumReads::holder_may_lack(const object::Key& key) const {
       runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) {
     return false;
   }
-  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::ShardStore& store = parts_.scheduler.store();
   const storage::Entry* const entry = store.find(key);
   return entry == nullptr || entry->dot().actor != store.shape().actor;
 }
@@ -463,7 +463,7 @@ void QuorumReads::fail(const CheckRef& check) {
 }
 
 void QuorumReads::finish(const CheckRef& check, const runtime::Status& status) {
-  ShardCoordinator::Run done = std::exchange(check->done, nullptr);
+  ShardScheduler::Run done = std::exchange(check->done, nullptr);
   done(status);
 }
 
@@ -502,12 +502,12 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
     bool later = false;
   };
 
-  storage::ShardStore& store() { return reads_.parts_.coordinator.store(); }
+  storage::ShardStore& store() { return reads_.parts_.scheduler.store(); }
 
   void load_key(size_t i) {
     const object::Key& key = keys_[i].key;
-    if (reads_.parts_.coordinator.ready({&key, 1})) return compare_key(i, true);
-    reads_.parts_.coordinator.when_ready(
+    if (reads_.parts_.scheduler.ready({&key, 1})) return compare_key(i, true);
+    reads_.parts_.scheduler.when_ready(
         key, [self = shared_from_this(), i](const runtime::Status& status) {
           self->compare_key(i, status.has_value());
         });
@@ -536,7 +536,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
     if (--missing_ != 0) return;
     if (is_withheld_) return reply_({});  // The requester turns to another replica.
     // The response `same` vouches for a durable copy, so it waits for the journal.
-    reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
+    reads_.parts_.scheduler.after_journal([self = shared_from_this()] { self->await_holders(); });
   }
   // The reader may show these changes, so wait until all holders of read leases have them.
   void await_holders() {

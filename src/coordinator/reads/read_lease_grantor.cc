@@ -37,7 +37,7 @@ void ReadLeaseGrantor::set_view(std::shared_ptr<const ClusterView> view) {
     return fence();
   }
   const auto loses_slots = [this](const auto& holder) {
-    return !view_->self_coordinates(holder.second.slots);
+    return !view_->self_leads(holder.second.slots);
   };
   const bool same_quorums =
       allows_read_leases(*view_) && view_->ring_digest() == before->ring_digest();

@@ -73,8 +73,8 @@ void ReadLeaseHolder::set_view(std::shared_ptr<const cluster::ClusterView> view)
   for (auto& [grantor, lease] : leases_) lease->eligible = {};
   const storage::ShardStore::Shape& shape = parts_.store.shape();
   view_->slots_of(view_->self()).for_each_of_shard(shape.shard, shape.shards, [&](uint16_t slot) {
-    if (!usable_ || view_->self_coordinates(slot)) return;
-    const cluster::ClusterView::Place place = view_->coordinator(slot);
+    if (!usable_ || view_->self_leads(slot)) return;
+    const cluster::ClusterView::Place place = view_->leader(slot);
     if (by_place_[place] == nullptr) {
       auto& lease = leases_[view_->member(place).id];
       if (lease == nullptr) lease = std::make_unique<Lease>();
@@ -96,7 +96,7 @@ void ReadLeaseHolder::set_enabled(bool enabled) {
 }
 
 ReadLeaseHolder::Lease* ReadLeaseHolder::lease_for(uint16_t slot) const {
-  const cluster::ClusterView::Place place = usable_ ? view_->coordinator(slot) : UINT16_MAX;
+  const cluster::ClusterView::Place place = usable_ ? view_->leader(slot) : UINT16_MAX;
   return place < by_place_.size() ? by_place_[place] : nullptr;
 }
 
@@ -127,7 +127,7 @@ object::SlotSet ReadLeaseHolder::readable_slots(uint64_t now_us) {
   return slots;
 }
 
-// Only the coordinator's clock decides whether a key or a field has expired.
+// Only the leader's clock decides whether a key or a field has expired.
 bool ReadLeaseHolder::expires_soon(const object::Key& key) const {
   const storage::Entry* const entry = parts_.store.find(key);
   if (!storage::is_visible(entry)) return false;
@@ -137,7 +137,7 @@ bool ReadLeaseHolder::expires_soon(const object::Key& key) const {
   return !entry->live_at(soon_ms) || (elements != nullptr && elements->next_expiry_ms() <= soon_ms);
 }
 
-bool ReadLeaseHolder::has_lease_from_coordinator(uint16_t slot) const {
+bool ReadLeaseHolder::has_lease_from_leader(uint16_t slot) const {
   const Lease* const lease = lease_for(slot);
   return lease != nullptr && parts_.loop.clock().monotonic_us() < lease->until_us;
 }
@@ -209,7 +209,7 @@ void ReadLeaseHolder::release(Lease& lease) {
   parts_.calls.call(lease.grantor, LeaseRequest{0, term, {}, {}}, kReadLeaseUs, [](const auto&) {});
 }
 
-// ---- tracking the coordinator's commits
+// ---- tracking the leader's commits
 
 void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
   lease.committed = std::max(lease.committed, sequence);

@@ -1,7 +1,7 @@
 // The messages of the read lease protocol (docs/internals/leases.md, "Read leases").
 //
-// A replica sends requests to a coordinator, and the coordinator sends notices to its lease
-// holders. Thread: any.
+// A replica sends requests to a leader, and the leader sends notices to its lease holders. Thread:
+// any.
 #pragma once
 
 #include <cstdint>
@@ -15,10 +15,10 @@
 
 namespace quorate::coordinator {
 
-// A slot that was added to a lease, with the coordinator's slot clock at that moment.
+// A slot that was added to a lease, with the leader's slot clock at that moment.
 struct GrantedSlot {
   uint16_t slot = 0;
-  uint64_t last_dot = 0;  // the last dot that the coordinator has issued
+  uint64_t last_dot = 0;  // the last dot that the leader has issued
   uint64_t digest = 0;    // clock_digest()
 
   void fields(this auto& self, auto& io) {
@@ -46,7 +46,7 @@ struct LeaseRequest {
   uint64_t ring_digest = 0;
   uint64_t released_term = 0;  // if not 0, the holder gives up this lease and requests nothing
   object::SlotSet wanted;      // to be added to the lease
-  object::SlotSet differing;   // the coordinator should pull these from the replica
+  object::SlotSet differing;   // the leader should pull these from the replica
 
   void fields(this auto& self, auto& io) {
     io(wire::fixed(self.ring_digest), self.released_term, self.wanted, self.differing);

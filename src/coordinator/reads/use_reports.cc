@@ -58,7 +58,7 @@ void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t a
                storage::lfu_uses_between(eviction, access_before, access_after, store_.now_ms()),
                true);
   }
-  if (!lru && view_->self_coordinates(key.slot)) return;
+  if (!lru && view_->self_leads(key.slot)) return;
   // The periods of different keys begin at different seconds, which spreads their reports.
   const unsigned bits = lru ? kLruPeriodBits : kIdlePeriodBits;
   const uint64_t phase = key.hash & UINT8_MAX;
@@ -93,7 +93,7 @@ void UseReports::send_batch() {
     if (to_regions && use.is_for_all) regions_->report_use(use.slot, wire::encode(report));
     for (const Place place : view_->replicas(use.slot)) {
       if (place == view_->self() || !view_->member(place).healthy()) continue;
-      if (!use.is_for_all && place != view_->coordinator(use.slot)) continue;
+      if (!use.is_for_all && place != view_->leader(use.slot)) continue;
       requests[place].elements.push_back(report);
       requests[place].name_bytes += name.size();
       if (requests[place].name_bytes >= kUseRequestBytes) send(place);

@@ -72,7 +72,7 @@ class ChangeChunk {
 struct ChangeIntake::Flush {
   ChangeSender from;
   std::shared_ptr<object::OwnedChange> kept;
-  ShardCoordinator::Run done;
+  ShardScheduler::Run done;
 };
 
 // The state of one batch, which lives until all its changes are applied.
@@ -153,8 +153,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   // Waits for the keys that are on disk or locked. All keys of the batch are then kept in memory,
   // so a key that is not found afterwards does not exist.
   void load_keys() {
-    ShardCoordinator& coordinator = intake_.coordinator_;
-    if (coordinator.lock_table().idle() && intake_.store().cold_rows() == 0) return;
+    ShardScheduler& scheduler = intake_.scheduler_;
+    if (scheduler.lock_table().idle() && intake_.store().cold_rows() == 0) return;
     std::vector<uint64_t> hashes;
     std::vector<std::shared_ptr<object::OwnedChange>> absent;
     object::ChangeReader reader = reader_.value();
@@ -164,7 +164,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
       hashes.push_back(key.hash);
       const bool is_repeated = !absent.empty() && key_of(absent.back()->change) == key;
       const bool is_ready =
-          retained_.empty() ? coordinator.ready({&key, 1}) : !coordinator.lock_table().taken(key);
+          retained_.empty() ? scheduler.ready({&key, 1}) : !scheduler.lock_table().taken(key);
       if (object::is_flush(change.kind) || is_repeated || is_ready) continue;
       absent.push_back(std::make_shared<object::OwnedChange>(
           object::Change{.slot = change.slot, .db = change.db, .key = change.key}));
@@ -177,14 +177,14 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     state_ = State::loading;
     missing_ = absent.size();
     for (const auto& kept : absent) {
-      coordinator.when_ready(key_of(kept->change),
-                             [self = shared_from_this(), kept](const runtime::Status& status) {
-                               self->keep_first_error(status);
-                               if (--self->missing_ != 0) return;
-                               if (!self->status_) return self->end(Applied::later);
-                               self->state_ = State::ready;
-                               self->intake_.advance_whole_batches();
-                             });
+      scheduler.when_ready(key_of(kept->change),
+                           [self = shared_from_this(), kept](const runtime::Status& status) {
+                             self->keep_first_error(status);
+                             if (--self->missing_ != 0) return;
+                             if (!self->status_) return self->end(Applied::later);
+                             self->state_ = State::ready;
+                             self->intake_.advance_whole_batches();
+                           });
     }
   }
 
@@ -246,7 +246,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     SlotParts parts;
     const SlotQueues* const queues = intake_.slot_queues_.get();
     if (queues == nullptr) return parts;
-    const SlotLockTable& locks = intake_.coordinator_.lock_table();
+    const SlotLockTable& locks = intake_.scheduler_.lock_table();
     if (queues->empty() && locks.idle() && intake_.store().cold_rows() == 0) return parts;
     object::ChangeReader reader = *reader_;
     for (object::Change change; reader.next_untranslated(handles, change).value_or(false);) {
@@ -292,14 +292,14 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   void apply_change(const object::Change& change, const object::Key& key) {
-    const bool ready = accept_ != nullptr || intake_.coordinator_.ready({&key, 1});
+    const bool ready = accept_ != nullptr || intake_.scheduler_.ready({&key, 1});
     if (ready) return keep_first_error(intake_.apply(from_, change, key.hash));
     ++missing_;
     apply_later(std::make_shared<object::OwnedChange>(change));
   }
 
   void apply_later(const std::shared_ptr<object::OwnedChange>& kept) {
-    intake_.coordinator_.when_ready(
+    intake_.scheduler_.when_ready(
         key_of(kept->change), [self = shared_from_this(), kept](const runtime::Status& status) {
           const object::Change& change = kept->change;
           const uint64_t hash = self->key_of(change).hash;
@@ -331,7 +331,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     if (--missing_ != 0) return;
     if (status_ && finish_) status_ = finish_();
     if (!status_) return end(Applied::later);
-    intake_.coordinator_.after_journal([self = shared_from_this()] { self->end(Applied::yes); });
+    intake_.scheduler_.after_journal([self = shared_from_this()] { self->end(Applied::yes); });
     leave_queue();
   }
   void leave_queue() {
@@ -365,16 +365,16 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   size_t missing_ = 0;
 };
 
-ChangeIntake::ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory,
+ChangeIntake::ChangeIntake(ShardScheduler& scheduler, ActorDirectory& directory,
                            OnApplied on_applied)
-    : coordinator_(coordinator),
+    : scheduler_(scheduler),
       directory_(directory),
       on_applied_(std::move(on_applied)),
       chunk_(std::make_unique<ChangeChunk>()) {}
 
 ChangeIntake::~ChangeIntake() = default;
 
-void ChangeIntake::keep_slot_order() { slot_queues_ = std::make_unique<SlotQueues>(coordinator_); }
+void ChangeIntake::keep_slot_order() { slot_queues_ = std::make_unique<SlotQueues>(scheduler_); }
 
 void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch, Done done) {
   std::make_shared<Batch>(*this, from, batch, nullptr, std::move(done))->start();
@@ -437,7 +437,7 @@ void ChangeIntake::flush_loaded(const runtime::Status& status) {
   flushes_.pop_front();
   // The next flush starts in a new turn, so that the keys loaded for this one can leave memory
   // first.
-  if (!flushes_.empty()) coordinator_.loop().post([this] { next_flush(); });
+  if (!flushes_.empty()) scheduler_.loop().post([this] { next_flush(); });
 }
 
 }  // namespace quorate::coordinator

@@ -25,7 +25,7 @@ TurnHeaders decode_headers(object::ByteReader& in) {
 
 ChangeReceiver::ChangeReceiver(Replicator& replicator)
     : replicator_(replicator),
-      intake_(replicator.parts_.coordinator, replicator.parts_.directory,
+      intake_(replicator.parts_.scheduler, replicator.parts_.directory,
               std::bind_front(&ChangeReceiver::applied, this)) {
   intake_.set_admit([this](const object::Change& change, uint64_t, const ChangeSender& from) {
     return admit(change, from);

@@ -27,10 +27,10 @@ class ChangeReceiver final : public repair::ReplicaAccess {
     replicator_.parts_.directory.intern(std::move(actors), std::move(done));
   }
   void when_ready(const object::Key& key, Ready run) override {
-    replicator_.parts_.coordinator.when_ready(key, std::move(run));
+    replicator_.parts_.scheduler.when_ready(key, std::move(run));
   }
   void after_journal(runtime::Task task) override {
-    replicator_.parts_.coordinator.after_journal(std::move(task));
+    replicator_.parts_.scheduler.after_journal(std::move(task));
   }
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
   bool admits(const object::NodeId& from, uint16_t slot) const override;

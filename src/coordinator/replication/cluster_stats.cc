@@ -13,7 +13,7 @@ void ClusterStats::add(const ClusterStats& other) {
   read_latency.add(other.read_latency);
   write_latency.add(other.write_latency);
   uncertain_writes += other.uncertain_writes;
-  coordinated_slots += other.coordinated_slots;
+  led_slots += other.led_slots;
   settled_slots += other.settled_slots;
   term = std::max(term, other.term);
   elections_won += other.elections_won;

@@ -124,7 +124,7 @@ void Replicator::changed(const object::Change& change) {
     }
   }
   ++statistics_.changes_sent;
-  const uint64_t hash = object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed);
+  const uint64_t hash = object::key_hash(change.key, parts_.scheduler.store().shape().hash_seed);
   recent_.add(change, hash);
   if (elections_ == nullptr) return;
   Durability durability = treatment_ == Treatment::loose ? Durability::loose : Durability::strict;
@@ -182,12 +182,12 @@ void Replicator::end_turn(uint64_t position) {
 // Sends the turn only once the local journal has it, because a follower counts the leader's copy
 // and its own as a majority.
 void Replicator::send_when_journaled(uint64_t turn) {
-  const bool is_journaled = parts_.coordinator.is_journaled() && journaled_turn_ + 1 == turn;
+  const bool is_journaled = parts_.scheduler.is_journaled() && journaled_turn_ + 1 == turn;
   if (is_journaled || runtime::mutant(runtime::Mutant::sent_before_sync)) {
     journaled_turn_ = turn;
     return;
   }
-  parts_.coordinator.after_journal([this, turn] {
+  parts_.scheduler.after_journal([this, turn] {
     journaled_turn_ = turn;
     for (PeerIndex index = 0; index < peers_.size(); ++index) {
       std::deque<Message>& queue = peers_[index]->queue;
@@ -348,7 +348,7 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
 // Limits one replica's queue to a fraction of the shard's memory limit.
 size_t Replicator::memory_share() const {
   constexpr uint64_t kMemoryDivisor = 8;
-  const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();
+  const uint64_t memory = parts_.scheduler.store().settings().resident_bytes_max();
   const size_t bytes_max = settings_.unacknowledged_bytes_max;
   return memory == 0 ? bytes_max : std::min<size_t>(bytes_max, memory / kMemoryDivisor);
 }
@@ -365,7 +365,7 @@ bool Replicator::peer_window_open(PeerIndex index) const {
   const size_t waiting = peers_[index]->queued_weight + peers_[index]->unsent_bytes();
   // Under load the send windows of all replicas are full, and together they must fit into memory.
   constexpr uint64_t kMemoryDivisor = 32, kWindowBytesMin = 1 << 20;
-  const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();
+  const uint64_t memory = parts_.scheduler.store().settings().resident_bytes_max();
   const bool fits = waiting <= kWindowBytesMin || memory == 0 || waiting <= memory / kMemoryDivisor;
   return (fits && waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share())) ||
          is_unresponsive(index);
@@ -569,7 +569,7 @@ void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
 void Replicator::release_replies() {
   if (elections_ != nullptr) elections_->on_turns_resolved();
   latency_.note_resolved(tracker_.first_pending_turn(), parts_.loop.clock().monotonic_us());
-  parts_.coordinator.release_waiters();
+  parts_.scheduler.release_waiters();
 }
 
 ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {

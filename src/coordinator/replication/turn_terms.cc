@@ -24,7 +24,7 @@ void TurnTerms::update(std::string& body) const {
 
 bool TurnTerms::has_ended(uint64_t turn) const {
   return std::ranges::any_of(terms_, [turn](const Term& term) {
-    const bool is_superseded = term.group->standing().promised != term.log->term();
+    const bool is_superseded = term.group->hard_state().promised != term.log->term();
     return !term.group->is_current() || (is_superseded && term.log->committed() < turn);
   });
 }

@@ -67,7 +67,7 @@ bool KeyMover::has_moved(std::string_view name) {
   const object::Key old_copy = engine_.placement().old_copy(name);
   const bool is_remembered = moved_[0].contains(old_copy.hash) || moved_[1].contains(old_copy.hash);
   if (is_remembered && change_ == engine_.placement().state().change) return true;
-  if (!engine_.coordinator().ready({&old_copy, 1})) return false;
+  if (!engine_.scheduler().ready({&old_copy, 1})) return false;
   constexpr auto kCertainty = coordinator::Admission::Certainty::to_reply;
   return !storage::is_visible(engine_.store().find(old_copy)) &&
          (!engine_.clustered() ||

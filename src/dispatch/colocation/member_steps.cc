@@ -115,7 +115,7 @@ Async<bool> MemberSteps::seal() {
     co_return co_await settling;
   }
   const runtime::Future<bool> locked(engine_.loop());
-  const auto all_slots = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
+  const auto all_slots = std::make_shared<coordinator::SlotLock>(engine_.scheduler());
   all_slots->take(false, [set = locked.setter()](const auto&, const auto&) { set(true); });
   co_await locked;
   all_slots->end();

@@ -136,7 +136,7 @@ bool RuleChanges::has_work() const {
     return false;
   const cluster::ClusterView& view = engine_.cluster().view();
   return !view.yet_to_join() &&
-         (placement.phase() < KeyPlacement::Phase::moving || view.self_coordinates(0));
+         (placement.phase() < KeyPlacement::Phase::moving || view.self_leads(0));
 }
 
 void RuleChanges::check() {

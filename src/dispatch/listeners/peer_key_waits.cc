@@ -65,7 +65,7 @@ void PeerKeyWaits::wake_next(const object::NodeId& node, const object::Key& key)
 void PeerKeyWaits::follow(const cluster::ClusterView& view) {
   std::vector<uint64_t> elsewhere;
   for (const auto& [id, wait] : waits_) {
-    const auto place = view.coordinator(wait.slot);
+    const auto place = view.leader(wait.slot);
     const bool stays = place != cluster::ClusterView::kNobody && view.member(place).id == wait.node;
     if (!stays) elsewhere.push_back(id);
   }

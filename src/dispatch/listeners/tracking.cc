@@ -58,10 +58,9 @@ void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::D
   client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
   if (covered_ == nullptr) covered_ = std::make_shared<object::SlotSet>();
   const cluster::ClusterView& view = engine_.cluster().view();
-  const bool needs_all = client.tracking->broadcast || view.alone() || view.has_one_coordinator() ||
-                         view.self() >= view.coordinated_slots().size();
-  subscribe(needs_all ? object::SlotSet::all() : view.coordinated_slots()[view.self()],
-            std::move(done));
+  const bool needs_all = client.tracking->broadcast || view.alone() || view.has_one_leader() ||
+                         view.self() >= view.led_slots().size();
+  subscribe(needs_all ? object::SlotSet::all() : view.led_slots()[view.self()], std::move(done));
 }
 
 void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) {

@@ -107,7 +107,7 @@ void TrackingFeed::listen() {
   const bool wanted = has_shards_ || !nodes_.empty();
   if (wanted == std::exchange(listening_, wanted)) return;
   read_slots_ = {};
-  coordinator::KeySpace& keys = engine_.coordinator().keys();
+  coordinator::KeySpace& keys = engine_.scheduler().keys();
   if (wanted) {
     keys.add_listener(*this);
   } else {
@@ -138,7 +138,7 @@ void TrackingFeed::note_reads(const Request& request) {
     const object::Key& key = request.keys[i];
     add({std::string(key.name)}, request.origin, true);
     if (!engine_.clustered()) continue;
-    if (engine_.cluster().view().self_coordinates(key.slot)) {
+    if (engine_.cluster().view().self_leads(key.slot)) {
       read_slots_.add(key.slot);
     } else {
       note(key);
@@ -169,7 +169,7 @@ void TrackingFeed::publish(const Shared& keys) {
     send_to_nodes(*keys);
   };
   if (keys->were_read) return send();
-  engine_.coordinator().after_turn(engine_.loop(), std::move(send));
+  engine_.scheduler().after_turn(engine_.loop(), std::move(send));
 }
 
 void TrackingFeed::send_to_shards(const Shared& keys) {
@@ -270,8 +270,7 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   // Invalidate all keys if a script has read a slot that now has another leader, because that
   // leader's invalidations may have overtaken the report of the read.
   object::SlotSet lost = read_slots_;
-  if (view.self() < view.coordinated_slots().size())
-    lost.remove(view.coordinated_slots()[view.self()]);
+  if (view.self() < view.led_slots().size()) lost.remove(view.led_slots()[view.self()]);
   if (lost.empty()) return;
   read_slots_ = {};
   flushed();
@@ -282,9 +281,9 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
   const cluster::ClusterView& view = engine_.cluster().view();
   const cluster::ClusterView::Place place = view.find(id);
-  const bool may_coordinate = place != cluster::ClusterView::kNobody &&
-                              view.member(place).liveness != cluster::Liveness::dead;
-  if (numbers_.erase(id) != 0 || may_coordinate)
+  const bool may_lead = place != cluster::ClusterView::kNobody &&
+                        view.member(place).liveness != cluster::Liveness::dead;
+  if (numbers_.erase(id) != 0 || may_lead)
     send_to_shards(std::make_shared<ChangedKeys>(ChangedKeys{.all = true}));
 }
 

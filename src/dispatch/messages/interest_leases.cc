@@ -30,7 +30,7 @@ EntryTopics topics_of(std::string_view records) {
   decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
     if (record.messages.empty() || record.source == MessageRecord::Source::successor) {
       topics.concerns_everyone = true;
-    } else if (record.source == MessageRecord::Source::coordinator) {
+    } else if (record.source == MessageRecord::Source::scheduler) {
       topics.has_effects = true;
     } else {
       decode_each<PubsubMessage>(record.messages, [&](const PubsubMessage& message) {

@@ -72,7 +72,7 @@ bool MessageDelivery::advance(const MessageRecord& record, Sender sender, uint64
 }
 
 std::string MessageDelivery::own_progress() const {
-  constexpr auto kSource = MessageRecord::Source::coordinator;
+  constexpr auto kSource = MessageRecord::Source::scheduler;
   std::string records;
   for (const auto& [name, cursor] : cursors_) {
     if (!cursor.is_own || cursor.turn == MessageRecord::kEndOfTerm) continue;

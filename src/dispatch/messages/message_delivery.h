@@ -1,5 +1,5 @@
 // MessageDelivery hands the messages of all nodes to this node's subscribers. It delivers those of
-// a turn once, whether they come from the turn's coordinator or from its successor.
+// a turn once, whether they come from the turn's leader or from its successor.
 //
 // If messages may be missing, it reports a *gap*: it closes the subscribers, and invalidates all
 // keys of tracking clients. Thread: that of shard 0. Times: this node's monotonic clock.

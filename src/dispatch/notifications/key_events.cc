@@ -185,7 +185,7 @@ void KeyEvents::apply(const std::string& classes) {
   names_fields_ = is_enabled('h') && has_any("STIV");
   observes_commands_ = names_fields_ || has_any("nmoc");
   if (before == !classes_.empty()) return;
-  coordinator::KeySpace& keys = engine_.coordinator().keys();
+  coordinator::KeySpace& keys = engine_.scheduler().keys();
   if (before) {
     keys.remove_listener(*this);
   } else {
@@ -256,7 +256,7 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
     const std::string_view event = of.event.empty() ? event_of(spec, args, second) : of.event;
     object::Key key = of.key;
     key.name = of.name;
-    const auto now = engine_.coordinator().keys().open(key, coordinator::KeySpace::Touch::no);
+    const auto now = engine_.scheduler().keys().open(key, coordinator::KeySpace::Touch::no);
     const bool removed_by_expiry = !now.exists && event == "expire";
     const bool persists = now.exists && event == "expire" && now.expiry_ms() == 0;  // GETEX
     if (persists) {

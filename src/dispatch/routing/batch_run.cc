@@ -65,11 +65,11 @@ void BatchRun::start() {
 
 void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
   run_locked();
-  engine_.coordinator().after_turn(receiver,
-                                   [self = shared_from_this(), ended = std::move(ended)]() mutable {
-                                     self->charge_.set(0);
-                                     ended();
-                                   });
+  engine_.scheduler().after_turn(receiver,
+                                 [self = shared_from_this(), ended = std::move(ended)]() mutable {
+                                   self->charge_.set(0);
+                                   ended();
+                                 });
 }
 
 void BatchRun::run_locked() {
@@ -115,8 +115,8 @@ void BatchRun::run_one(size_t i) {
     const BatchState& batch = batches_[states_[i].batch];
     if (batch.replies == batch.requests) batch_ran(states_[i].batch);
   };
-  if (engine_.coordinator().ready(request(i).keys)) return run_and_count({});
-  engine_.coordinator().when_ready(
+  if (engine_.scheduler().ready(request(i).keys)) return run_and_count({});
+  engine_.scheduler().when_ready(
       request(i).keys[0],
       [self = shared_from_this(), run_and_count](const auto& status) { run_and_count(status); });
 }
@@ -274,14 +274,11 @@ bool BatchRun::locks_its_keys(size_t i) const {
   const auto is_of_this_shard = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot);
   };
-  const auto is_coordinated = [&](const object::Key& key) {
-    return view.self_coordinates(key.slot);
-  };
+  const auto is_led = [&](const object::Key& key) { return view.self_leads(key.slot); };
   if (!std::ranges::all_of(keys, is_of_this_shard)) return true;
-  const bool is_refused = has_id(i) && need_of(i) == Need::change && !is_coordinated(keys[0]) &&
+  const bool is_refused = has_id(i) && need_of(i) == Need::change && !is_led(keys[0]) &&
                           view.stand_ins(keys[0]).empty();
-  return !is_refused &&
-         (!std::ranges::all_of(keys, is_coordinated) || !view.are_in_one_group(keys));
+  return !is_refused && (!std::ranges::all_of(keys, is_led) || !view.are_in_one_group(keys));
 }
 
 bool BatchRun::passes(size_t i, Need need) {
@@ -533,7 +530,7 @@ void BatchRun::await_first_commits() {
 // The waiting task keeps the run alive. The receiver must not own the run, or both would leak if
 // the run never ends.
 void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
-  coordinator::ShardCoordinator& coordinator = engine_.coordinator();
+  coordinator::ShardScheduler& scheduler = engine_.scheduler();
   auto task = [self = shared_from_this(), batch, sets,
                end = engine_.store().journal().end_position()] {
     if (batch != kNone) return self->committed(batch, end);
@@ -542,11 +539,11 @@ void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
       if (state.ran_at_once && state.sets == sets) self->committed(each, end);
     }
   };
-  if (!in_cluster_) return coordinator.after_turn(*receiver_, std::move(task));
+  if (!in_cluster_) return scheduler.after_turn(*receiver_, std::move(task));
   if (batch != kNone && batches_[batch].all_have_lower_quorum) {
-    return coordinator.after_journal(std::move(task));
+    return scheduler.after_journal(std::move(task));
   }
-  coordinator.after_turn_in(sets, std::move(task));
+  scheduler.after_turn_in(sets, std::move(task));
 }
 
 // Continues a batch whose changes have committed or, in a cluster, timed out.

@@ -103,7 +103,7 @@ bool ClusterScan::skip_slots_of_other_nodes() {
   const ClusterView& view = *engine_.shard_cluster()->view();
   const unsigned first = slot_of(position_in(cursor_));
   unsigned slot = first;
-  while (slot < object::kSlots && !view.self_coordinates(static_cast<uint16_t>(slot))) ++slot;
+  while (slot < object::kSlots && !view.self_leads(static_cast<uint16_t>(slot))) ++slot;
   if (slot != first) cursor_ = cursor_at_slot(slot);
   return slot < object::kSlots;
 }
@@ -111,7 +111,7 @@ bool ClusterScan::skip_slots_of_other_nodes() {
 runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   run_begin_ = run_end_ = slot_of(position_in(cursor_));
-  const auto place = view.coordinator(static_cast<uint16_t>(run_end_));
+  const auto place = view.leader(static_cast<uint16_t>(run_end_));
   const bool own = place == view.self();
   const bool down =
       place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
@@ -120,7 +120,7 @@ runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   object::SlotSet run;
   for (; run_end_ < object::kSlots && run_end_ - run_begin_ < run_max_; ++run_end_) {
     const auto slot = static_cast<uint16_t>(run_end_);
-    if (view.coordinator(slot) != place) break;
+    if (view.leader(slot) != place) break;
     run.add(slot);
   }
   const std::string cursor = std::to_string(cursor_);

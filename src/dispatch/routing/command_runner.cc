@@ -50,7 +50,7 @@ std::string_view out_of_memory_text(storage::ReachedLimit limit) {
 CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
     : engine_(engine),
       store_(engine.store()),
-      keys_(engine.coordinator().keys()),
+      keys_(engine.scheduler().keys()),
       times_(engine.times()),
       key_waits_(engine.key_waits()),
       subscriptions_(engine.subscriptions()),

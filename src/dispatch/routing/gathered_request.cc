@@ -110,7 +110,7 @@ uint64_t GatheredRequest::part_timeout_us() const {
   return writes() ? kWriteTimeoutUs : kPartTimeoutUs;
 }
 
-// Groups the remaining slots by their current coordinator. Fails if some slot cannot be served.
+// Groups the remaining slots by their current leader. Fails if some slot cannot be served.
 runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slots(bool is_retry) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   if (writes()) {
@@ -119,11 +119,11 @@ runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slot
   }
   std::vector<Part> parts;
   object::SlotSet unserved = remaining_;
-  for (size_t number = 0; number < view.coordinated_slots().size(); ++number) {
+  for (size_t number = 0; number < view.led_slots().size(); ++number) {
     const auto place = static_cast<MemberPlace>(number);
     const bool own = place == view.self();
     if (!own && is_down(view.member(place), is_retry)) continue;
-    object::SlotSet slots = view.coordinated_slots()[place];
+    object::SlotSet slots = view.led_slots()[place];
     slots.keep(remaining_);
     unserved.remove(slots);
     Part part{own ? std::nullopt : std::optional(view.member(place).id), slots, slots.size()};
@@ -202,9 +202,9 @@ runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
                       .db = engine.databases().stored(uint16_t{0}),
                       .by_internal_client = true};
   const runtime::Join<cluster::PeerCalls::Response> responses;
-  for (size_t place = 0; place < view->coordinated_slots().size(); ++place) {
+  for (size_t place = 0; place < view->led_slots().size(); ++place) {
     const ClusterView::Node& member = view->members()[place];
-    const bool has_slots = !view->coordinated_slots()[place].empty();
+    const bool has_slots = !view->led_slots()[place].empty();
     if (!member.healthy() || (has_slots && where == IndexDrop::members_without_slots)) continue;
     const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
     request_for_slots(engine, node, flush, {}, kEmptyPartTimeoutUs, responses.expect());
@@ -233,7 +233,7 @@ void reply_from_cluster(ShardEngine& engine, const Request& request, const Clien
   const ClusterView& view = *engine.shard_cluster()->view();
   for (unsigned slot = 0; slot < object::kSlots && is_about_own_keys(engine, request); ++slot) {
     const auto number = static_cast<uint16_t>(slot);
-    if (!view.self_coordinates(number)) slots.remove(number);
+    if (!view.self_leads(number)) slots.remove(number);
   }
   const bool flushes = request.spec->has(command_flag::kWrite);
   const bool drops_indexes = flushes && !view.search_indexes()->empty() &&

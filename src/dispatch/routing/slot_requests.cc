@@ -21,7 +21,7 @@ namespace {
 // The most that a message between nodes can carry besides its header.
 constexpr size_t kSlotResponseBytesMax = cluster::kMessageBodyBytesMax - 1024;
 
-constexpr std::string_view kNotCoordinator =
+constexpr std::string_view kNotLeader =
     "-TRYAGAIN this node does not coordinate all of the slots\r\n";
 constexpr std::string_view kTooLarge = "-ERR the keys of one slot exceed the reply size limit\r\n";
 
@@ -74,7 +74,7 @@ bool needs_confirmation(ShardEngine& engine, const Request& request) {
          request.quorums.in(view.quorum()).read > 1;
 }
 
-// Returns whether this node has coordinated the slots throughout a read.
+// Returns whether this node has led the slots throughout a read.
 Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Promises before) {
   const runtime::Channel<std::vector<bool>> confirmed;
   engine.on_every_shard_async<bool>(
@@ -99,7 +99,7 @@ Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBu
   const bool is_confirmed = co_await confirm_read(engine, *request.slots, *promises);
   if (!is_confirmed) {
     part.clear();
-    part.append(kNotCoordinator);
+    part.append(kNotLeader);
   }
 }
 
@@ -194,20 +194,20 @@ void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>&
 }
 
 void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::slot_command, [&engine](const object::NodeId&,
-                                                            std::string_view body,
-                                                            cluster::PeerCalls::Reply reply) {
-    const auto decoded = decode_slot_request(body, engine);
-    if (decoded == nullptr) return;
-    if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(decoded->slots)) {
-      return reply(kNotCoordinator);
-    }
-    ++engine.statistics().peer_commands;
-    run_for_settled_slots(engine, decoded->request, decoded->slots,
-                          [reply, slots = decoded->slots.size()](std::string_view part) {
-                            respond(reply, slots, part);
-                          });
-  });
+  calls.serve(
+      cluster::PeerService::slot_command,
+      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+        const auto decoded = decode_slot_request(body, engine);
+        if (decoded == nullptr) return;
+        if (!engine.clustered() || !engine.shard_cluster()->view()->self_leads(decoded->slots)) {
+          return reply(kNotLeader);
+        }
+        ++engine.statistics().peer_commands;
+        run_for_settled_slots(engine, decoded->request, decoded->slots,
+                              [reply, slots = decoded->slots.size()](std::string_view part) {
+                                respond(reply, slots, part);
+                              });
+      });
 }
 
 }  // namespace quorate::redis

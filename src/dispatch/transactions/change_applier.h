@@ -1,6 +1,6 @@
 // ChangeApplier applies the prepared changes of a distributed transaction on this shard. They were
-// prepared here, or on the node that coordinated their keys at the time. All are applied in one
-// turn, so a replica receives all of them or none.
+// prepared here, or on the node that led their keys at the time. All are applied in one turn, so a
+// replica receives all of them or none.
 //
 // Call decode(), and then commit() once the keys() may be changed. Thread: the shard's.
 #pragma once

@@ -129,7 +129,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_locks() 
   const uint64_t now_us = origin_.loop().clock().latest_us();
   if (first_abort_us_ == 0) first_abort_us_ = now_us;
   const uint64_t waited_us = now_us - first_abort_us_;
-  // If a node has failed, a script may be the cause, and would crash the next coordinator too.
+  // If a node has failed, a script may be the cause, and would crash the next leader too.
   if (did_nothing && !has_failed && !driver.has_sent_script() && waited_us < kRepeatTimeoutUs) {
     co_await runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_return Attempt::again;

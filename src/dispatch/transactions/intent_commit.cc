@@ -111,7 +111,7 @@ Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
 }
 
 void forget_outcome(ShardEngine& origin, const CommitRequest& request) {
-  send_step(origin, request_to(coordinator_of_slot(origin, request.deciding_slot), request));
+  send_step(origin, request_to(leader_of_slot(origin, request.deciding_slot), request));
 }
 
 // A group that rolls back gets its intents again, and must still find the outcome.
@@ -187,14 +187,14 @@ Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId comm
                                      uint16_t deciding_slot) {
   const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
   const StepResponse response =
-      co_await call_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
+      co_await call_step(origin, request_to(leader_of_slot(origin, deciding_slot), request));
   co_return verdict_in(response);
 }
 
 Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {
   CommitRequests parts;
   for (const uint16_t slot : std::exchange(request.slots, {})) {
-    const Destination to = coordinator_of_slot(origin, slot);
+    const Destination to = leader_of_slot(origin, slot);
     auto part = std::ranges::find(parts, to, &CommitRequests::value_type::first);
     if (part == parts.end()) part = parts.emplace(part, to, request);
     part->second.slots.push_back(slot);

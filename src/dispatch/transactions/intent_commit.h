@@ -76,11 +76,11 @@ runtime::Async<TransactionParticipant::Outcome> commit_with_intents(ShardEngine&
 // whether all are done.
 using CommitRequests = std::vector<std::pair<Destination, CommitRequest>>;
 runtime::Async<bool> call_participants(ShardEngine& origin, CommitRequests requests);
-// Asks the present coordinator of the deciding slot once.
+// Asks the present leader of the deciding slot once.
 runtime::Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
                                               uint16_t deciding_slot);
-// Has the present coordinators of the request's slots apply their intents. Returns the slots for
-// which that has not succeeded.
+// Has the present leaders of the request's slots apply their intents. Returns the slots for which
+// that has not succeeded.
 runtime::Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request);
 
 }  // namespace quorate::redis

@@ -95,8 +95,8 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
   for (const TermId& term : of) {
     terms().when_committed(term, commits.emplace_back(engine_.loop()).setter());
   }
-  if (engine_.coordinator().syncs_always() && engine_.store().write_refusal().empty()) {
-    engine_.coordinator().after_journal(
+  if (engine_.scheduler().syncs_always() && engine_.store().write_refusal().empty()) {
+    engine_.scheduler().after_journal(
         [set = commits.emplace_back(engine_.loop()).setter()] { set(true); });
   }
   for (const runtime::Future<bool>& commit : commits) {
@@ -217,7 +217,7 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
       !engine_.shard_cluster()->admission().rely_on(branch->slots)) {
     co_return false;
   }
-  // The deciding slot has changed its coordinator, and an intent would pass for its outcome.
+  // The deciding slot has changed its leader, and an intent would pass for its outcome.
   if (!deciding && std::ranges::count(branch->slots, request.deciding_slot) != 0) co_return false;
   branch->committing_round = request.commit.round;
   if (!write_intents(request, *branch, deciding)) co_return false;
@@ -388,8 +388,8 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   co_return copies == Copies::write_quorum ? CommitVerdict::done : CommitVerdict::unknown;
 }
 
-// The changes of an intent are loose. The next coordinator would apply them with the same dots, so
-// no election may discard them.
+// The changes of an intent are loose. The next leader would apply them with the same dots, so no
+// election may discard them.
 runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
                                                   const TransactionBranch& branch) {
   object::SlotSet slots;

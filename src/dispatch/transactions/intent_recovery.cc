@@ -12,7 +12,7 @@
 namespace quorate::redis {
 namespace {
 
-// A replica that does not coordinate the slot asks about an intent after this long.
+// A replica that does not lead the slot asks about an intent after this long.
 constexpr uint64_t kForgottenIntentUs = 5'000'000;
 
 }  // namespace
@@ -21,7 +21,7 @@ const storage::IntentTable& IntentRecovery::intents() const {
   return engine_.store().elections().intents();
 }
 
-bool IntentRecovery::coordinates(uint16_t slot) const {
+bool IntentRecovery::leads(uint16_t slot) const {
   return engine_.shard_cluster()->terms().term_of(slot).has_value();
 }
 
@@ -33,7 +33,7 @@ bool IntentRecovery::has_branch(const storage::CommitId& commit) const {
 bool IntentRecovery::has_orphans() const {
   return std::ranges::any_of(intents().all(), [this](const auto& of) {
     const storage::RecordId& id = of.first;
-    if (!coordinates(id.slot)) return false;
+    if (!leads(id.slot)) return false;
     if (storage::role_of(id) == storage::RecordRole::spill_owner) {
       return storage::replaced_key(id, of.second) &&
              engine_.participant().find_branch(id.commit.transaction) == nullptr;
@@ -78,7 +78,7 @@ void IntentRecovery::check() {
     if (commit.is_resolving || has_branch(of)) continue;
     const auto intent = storage::Intent::decode(record);
     uint64_t delay_us = kOutcomeKeptUs;
-    if (intent) delay_us = coordinates(id.slot) ? 0 : kForgottenIntentUs;
+    if (intent) delay_us = leads(id.slot) ? 0 : kForgottenIntentUs;
     if (is_owner && !engine_.clustered()) delay_us = 0;  // Its clients do not wait for records.
     if (now_us < commit.since_us + delay_us) continue;
     if (is_owner) {
@@ -114,7 +114,7 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};
   const storage::RecordId id{deciding_slot, commit};
   for (const storage::RecordId& record : records_of(commit)) {
-    const bool may_apply = coordinates(record.slot) || !cluster.view()->has_elections();
+    const bool may_apply = leads(record.slot) || !cluster.view()->has_elections();
     const bool is_new = request.slots.empty() || request.slots.back() != record.slot;
     if (record != id && may_apply && is_new) request.slots.push_back(record.slot);
   }
@@ -125,7 +125,7 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
 
   const auto outcome = storage::TransactionOutcome::decode(intents().find(id));
   const auto known = commits_.find(commit);
-  if (!outcome || !cluster.view()->self_coordinates(deciding_slot) || known == commits_.end() ||
+  if (!outcome || !cluster.view()->self_leads(deciding_slot) || known == commits_.end() ||
       engine_.loop().clock().monotonic_us() < known->second.since_us + kOutcomeKeptUs) {
     co_return;
   }

@@ -1,9 +1,9 @@
 // IntentRecovery completes the distributed transactions whose branch or transaction coordinator is
 // gone (docs/internals/distributed-transactions.md, "Failures").
 //
-// An intent without a branch is an *orphan*. The coordinator of its slot asks the deciding group
-// for the outcome at once, and then applies or erases it. No timeout ends an intent. Other replicas
-// ask much later, and only in order to erase the records that they still have by accident.
+// An intent without a branch is an *orphan*. The leader of its slot asks the deciding group for the
+// outcome at once, and then applies or erases it. No timeout ends an intent. Other replicas ask
+// much later, and only in order to erase the records that they still have by accident.
 //
 // A spill key without a branch and without an intent is removed. That needs no inquiry, which would
 // abort a transaction that is still writing the key.
@@ -31,7 +31,7 @@ class IntentRecovery {
 
   // Begins what is due. Call it regularly while there are records.
   void check();
-  // Whether a slot that this node coordinates has an orphan.
+  // Whether a slot that this node leads has an orphan.
   bool has_orphans() const;
 
  private:
@@ -41,7 +41,7 @@ class IntentRecovery {
   };
 
   const storage::IntentTable& intents() const;
-  bool coordinates(uint16_t slot) const;
+  bool leads(uint16_t slot) const;
   bool has_branch(const storage::CommitId& commit) const;
   // Returns the intents and the outcome of the commit.
   std::vector<storage::RecordId> records_of(const storage::CommitId& commit) const;

@@ -18,11 +18,11 @@ using StepOutcome = TransactionParticipant::Outcome;
 constexpr uint64_t kDeliveryPauseUs = 20'000, kDeliveryPauseMaxUs = 1'000'000;
 constexpr uint64_t kChangeDeliveryTimeoutUs = 5'000'000;
 
-// Groups the changes by the shards and nodes that coordinate their slots now.
+// Groups the changes by the shards and nodes that lead their slots now.
 std::vector<Parcel> route_changes(ShardEngine& origin, TransactionChanges changes) {
   std::vector<Parcel> parcels;
   for (coordinator::SlotChanges& slot_changes : changes) {
-    const Destination to = coordinator_of_slot(origin, slot_changes.slot);
+    const Destination to = leader_of_slot(origin, slot_changes.slot);
     auto parcel = std::ranges::find(parcels, to, &Parcel::to);
     if (parcel == parcels.end()) parcel = parcels.insert(parcels.end(), Parcel{to, {}});
     parcel->changes.push_back(std::move(slot_changes));
@@ -48,11 +48,11 @@ void end_branches(ShardEngine& origin, const CommitPlan& plan) {
   }
 }
 
-// Whether a slot with prepared changes has a new coordinator, which may have used its keys.
+// Whether a slot with prepared changes has a new leader, which may have used its keys.
 bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
   return std::ranges::any_of(plan.branches, [&](const Parcel& branch) {
     return std::ranges::any_of(branch.changes, [&](const coordinator::SlotChanges& of) {
-      return coordinator_of_slot(origin, of.slot) != branch.to;
+      return leader_of_slot(origin, of.slot) != branch.to;
     });
   });
 }
@@ -61,8 +61,8 @@ bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
 
 // ChangeDelivery runs the commit phase. It sends each parcel to its destination, and retries until
 // all changes are applied. The destination is normally the participant that has prepared the
-// changes and has their keys locked. If a slot gets a new coordinator meanwhile, its changes go to
-// that node.
+// changes and has their keys locked. If a slot gets a new leader meanwhile, its changes go to that
+// node.
 class ChangeDelivery {
  public:
   ChangeDelivery(ShardEngine& origin, CommitPlan plan, ChangesApplied applied)
@@ -82,8 +82,8 @@ class ChangeDelivery {
   }
 
   // Retries after a pause, with exponential backoff. The changes are routed again, because another
-  // node may coordinate their slots by then. But a node that has not responded and is still
-  // reachable gets them again, because it may still have the keys locked.
+  // node may lead their slots by then. But a node that has not responded and is still reachable
+  // gets them again, because it may still have the keys locked.
   Async<runtime::Status> deliver(Parcel parcel) {
     const uint8_t flags = plan_.locks == Locks::release ? TransactionParticipant::kEndBranch : 0;
     for (;;) {
@@ -137,7 +137,7 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
   if (may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
   if (may_abort && plan.branches.size() == 1) {
     // The only participant with changes decides the outcome. It applies all of them in one turn if
-    // it still has the keys locked and coordinates their slots, and otherwise applies none.
+    // it still has the keys locked and leads their slots, and otherwise applies none.
     const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
     const Parcel& branch = plan.branches.front();
     StepRequest step{branch.to, commit_step(transaction_id, branch.changes, flags)};

@@ -20,7 +20,7 @@ runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& orig
 // This is called once: when all changes are applied, or when a step is refused after five seconds,
 // in which case the delivery continues. `uncertain` means that they may not be on enough nodes yet.
 using ChangesApplied = std::move_only_function<void(bool uncertain)>;
-// Has the present coordinators of the slots apply the changes of a committed transaction.
+// Has the present leaders of the slots apply the changes of a committed transaction.
 void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionChanges changes,
                      ChangesApplied applied);
 

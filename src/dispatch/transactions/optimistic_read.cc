@@ -101,7 +101,7 @@ class OptimisticRead {
     std::vector<VersionedReads> shards(origin_.shards(), {request(), round == Round::validate});
     for (KeyRead& key : keys_) {
       key.changed = false;
-      if (&key != except) shards[origin_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
+      if (&key != except) shards[origin_.scheduler().shard_of(key.key.slot)].keys.push_back(&key);
     }
     const runtime::Channel<ReadResult> results;
     size_t pending = 0;

@@ -26,7 +26,7 @@ bool may_join_prefix(const Request& request) {
 }
 
 bool may_join_read_prefix(const Request& request) {
-  return may_join_prefix(request) && !request.spec->may_write() && !request.spec->on_coordinator &&
+  return may_join_prefix(request) && !request.spec->may_write() && !request.spec->on_leader &&
          !follows_links(request);
 }
 

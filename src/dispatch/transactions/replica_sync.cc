@@ -28,7 +28,7 @@ runtime::Async<void> call_replica(ShardEngine& engine, StepRequest request, size
 }  // namespace
 
 bool may_need_syncs(ShardEngine& engine) {
-  return engine.store().shape().is_persistent && !engine.coordinator().syncs_always() &&
+  return engine.store().shape().is_persistent && !engine.scheduler().syncs_always() &&
          engine.shard_cluster()->view()->data_format() >= cluster::kTransactionFormat;
 }
 
@@ -37,7 +37,7 @@ std::vector<uint16_t> one_slot_per_group(ShardEngine& engine, std::span<const ui
   std::set<std::pair<cluster::GroupId, unsigned>> seen;
   std::vector<uint16_t> firsts;
   for (const uint16_t slot : slots) {
-    if (seen.emplace(groups.of(slot).id, engine.coordinator().shard_of(slot)).second)
+    if (seen.emplace(groups.of(slot).id, engine.scheduler().shard_of(slot)).second)
       firsts.push_back(slot);
   }
   return firsts;
@@ -55,7 +55,7 @@ runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit
     CommitRequest sync{CommitRequest::Kind::sync, commit, slot};
     if (wanted == SyncedBy::majority_with_record) sync.slots = {slot};
     for (const cluster::ClusterView::Place place : view->replicas(slot)) {
-      StepRequest request = request_to({{}, engine.coordinator().shard_of(slot)}, sync);
+      StepRequest request = request_to({{}, engine.scheduler().shard_of(slot)}, sync);
       if (place != view->self()) request.to.node = view->member(place).id;
       request.timeout = cluster::CallTimeout::while_healthy(kReplicaSyncTimeoutUs);
       engine.coroutines().start(
@@ -84,7 +84,7 @@ runtime::Async<CommitVerdict> sync_own_journal(ShardEngine& engine, CommitReques
     has_record = co_await arriving;
   }
   const runtime::Signal synced;
-  engine.coordinator().when_synced(synced.sender());
+  engine.scheduler().when_synced(synced.sender());
   co_await synced;
   co_return has_record ? CommitVerdict::done : CommitVerdict::unknown;
 }

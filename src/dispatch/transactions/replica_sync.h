@@ -27,7 +27,7 @@ enum class SyncedBy : uint8_t {
   all_replicas,
 };
 // It never fails. If the replica that has acknowledged a record is gone, it ends once the others
-// have responded, which include the coordinator.
+// have responded, which include the leader.
 runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted);
 // The replica's side. The verdict is `done` if the synced journal has the record.

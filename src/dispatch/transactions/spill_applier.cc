@@ -123,7 +123,7 @@ Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::
 
 bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const object::Key& target) {
   storage::ShardStore& store = engine_.store();
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   const coordinator::KeyRef pieces = space.open(spill, coordinator::KeySpace::Touch::no);
   if (!pieces.exists || pieces.type() != storage::ElementType::list) return false;
   const bool is_last = number + 1 >= space.size(pieces);
@@ -142,7 +142,7 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
 // no branch, so only the lock shows that it goes on.
 bool SpillApplier::remove_partial_value(const object::Key& marker, const object::Key& key) {
   storage::ShardStore& store = engine_.store();
-  if (engine_.coordinator().lock_table().kept(key) || !store.load_blocking(marker)) return false;
+  if (engine_.scheduler().lock_table().kept(key) || !store.load_blocking(marker)) return false;
   if (!storage::is_visible(store.find(marker))) return true;
   if (!may_change(key.slot) || !store.load_blocking(key)) return false;
   if (storage::is_visible(store.find(key))) store.remove(key, store.find(key));

@@ -53,9 +53,9 @@ void dispatch_step(ShardEngine& origin, StepRequest request,
 
 }  // namespace
 
-Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot) {
+Destination leader_of_slot(ShardEngine& origin, uint16_t slot) {
   return {origin.shard_cluster()->route(slot, coordinator::Access::change),
-          origin.coordinator().shard_of(slot)};
+          origin.scheduler().shard_of(slot)};
 }
 
 std::string step_header(uint64_t transaction_id, uint8_t flags, std::span<const object::Key> keys) {

@@ -31,8 +31,8 @@ void send_step(ShardEngine& origin, StepRequest request);
 // Sends the requests in parallel, and returns their responses in the same order.
 runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
                                                      std::vector<StepRequest> requests);
-// Returns the shard and the node that coordinate the slot now.
-Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot);
+// Returns the shard and the node that lead the slot now.
+Destination leader_of_slot(ShardEngine& origin, uint16_t slot);
 // Encodes the beginning of a step, to which commands or changes may be appended.
 std::string step_header(uint64_t transaction_id, uint8_t flags,
                         std::span<const object::Key> keys = {});

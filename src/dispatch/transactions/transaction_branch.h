@@ -28,7 +28,7 @@ struct TransactionBranch {
       : from(coordinator),
         protocol(its_protocol),
         begin(engine.store().journal().end_position()),
-        prepared(engine.store(), engine.coordinator().keys().actors()) {}
+        prepared(engine.store(), engine.scheduler().keys().actors()) {}
 
   bool has_locked(const object::Key& key) const { return keys.contains(key.id()); }
   // Returns the changes that were prepared since the last call, as the transaction coordinator
@@ -43,7 +43,7 @@ struct TransactionBranch {
     if (term && !std::ranges::contains(terms, *term)) terms.push_back(*term);
     return term.has_value();
   }
-  // Whether another coordinator may have used the keys since they were locked.
+  // Whether another leader may have used the keys since they were locked.
   bool has_lost_term(const coordinator::Terms& served) const {
     return !std::ranges::all_of(terms, [&](const auto& term) { return served.serves(term); });
   }

@@ -56,7 +56,7 @@ TransactionCoordinator::TransactionCoordinator(ShardEngine& origin,
 size_t TransactionCoordinator::participant_of(uint16_t slot) {
   const auto [at, fresh] = participant_of_slot_.try_emplace(slot, 0);
   if (!fresh) return at->second;
-  const Destination to = coordinator_of_slot(origin_, slot);
+  const Destination to = leader_of_slot(origin_, slot);
   const auto known = std::ranges::find(participants_, to, &Participant::at);
   at->second = static_cast<size_t>(known - participants_.begin());
   if (known == participants_.end()) participants_.push_back({to});
@@ -389,7 +389,7 @@ void TransactionCoordinator::forget_listed_keys() {
 
 // ---- flushes
 
-// Every shard that coordinates a slot becomes a participant.
+// Every shard that leads a slot becomes a participant.
 Async<std::string> TransactionCoordinator::flush(std::vector<uint16_t> databases) {
   QUORATE_ASSERT(state_ == State::running && commits_once_);
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();

@@ -34,8 +34,8 @@ Async<runtime::Status> TransactionDriver::lock_slots(const Options& options) {
   using coordinator::SlotLock;
   using Stay = coordinator::SlotLockTable::Stay;
   const Stay stay = options.is_long ? Stay::extended : Stay::brief;
-  auto slots = options.any_keys ? std::make_shared<SlotLock>(origin_.coordinator())
-                                : std::make_shared<SlotLock>(origin_.coordinator(), options.keys,
+  auto slots = options.any_keys ? std::make_shared<SlotLock>(origin_.scheduler())
+                                : std::make_shared<SlotLock>(origin_.scheduler(), options.keys,
                                                              stay, options.is_atomic);
   const bool writes =
       options.request != nullptr && options.request->spec->has(command_flag::kWrite);
@@ -72,7 +72,7 @@ void TransactionDriver::keep_keys() const {
 
 size_t TransactionDriver::target_of(const object::Key& key) const {
   if (transaction_ != nullptr) return transaction_->participant_of(key.slot) + 1;
-  return origin_.coordinator().shard_of(key.slot);
+  return origin_.scheduler().shard_of(key.slot);
 }
 
 bool TransactionDriver::has_one_target(const Request& request) const {
@@ -142,9 +142,9 @@ void TransactionDriver::run_on_shard(ShardHandle shard, Batch batch) {
     if (lock == nullptr) {
       start();
     } else if (lock->is_for_writes()) {
-      engine.runner().run_accepted([&] { lock->work_on(engine.coordinator(), start); });
+      engine.runner().run_accepted([&] { lock->work_on(engine.scheduler(), start); });
     } else {
-      lock->work_on(engine.coordinator(), start);
+      lock->work_on(engine.scheduler(), start);
     }
     if (restore_id != 0) track_partial_value(engine, *run, restore_id);
   };

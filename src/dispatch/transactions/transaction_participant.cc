@@ -42,7 +42,7 @@ TransactionParticipant::~TransactionParticipant() = default;
 // second.
 uint64_t TransactionParticipant::next_transaction_id() {
   const uint64_t incarnation = std::hash<std::string_view>()(engine_.control().info().run_id);
-  return (incarnation << 32) | (engine_.coordinator().next_transaction_id() & UINT32_MAX);
+  return (incarnation << 32) | (engine_.scheduler().next_transaction_id() & UINT32_MAX);
 }
 
 // ---- at a participant
@@ -90,7 +90,7 @@ void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> k
     if (branch.protocol != Branch::Protocol::intents) continue;
     branch.named_keys.push_back({branch.names.emplace_back(key.name), key.hash, key.slot, key.db});
   }
-  engine_.coordinator().lock_table().keep(new_ids_);
+  engine_.scheduler().lock_table().keep(new_ids_);
   const uint16_t slot = keys.front().slot;
   if (!branch.slot_set.insert(slot).second) return;
   engine_.store().pins().retain(slot);
@@ -165,12 +165,12 @@ void TransactionParticipant::unlock_keys(Branch& branch) {
   const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
   branch.keys.clear();
   branch.slot_set.clear();
-  engine_.coordinator().lock_table().unlock(keys);
+  engine_.scheduler().lock_table().unlock(keys);
 }
 
 void TransactionParticipant::release(Branch& branch) {
   unlock_keys(branch);
-  coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
+  coordinator::SlotLockTable& lock_table = engine_.scheduler().lock_table();
   if (std::exchange(branch.has_script_lock, false)) lock_table.release(kScriptLockSlot);
   if (std::exchange(branch.arrived, false)) lock_table.depart();
 }
@@ -202,8 +202,7 @@ void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& no
 
 bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  return std::ranges::any_of(branch.slots,
-                             [&](uint16_t slot) { return !view.self_coordinates(slot); });
+  return std::ranges::any_of(branch.slots, [&](uint16_t slot) { return !view.self_leads(slot); });
 }
 
 object::SlotSet TransactionParticipant::before_handover() {
@@ -216,10 +215,10 @@ object::SlotSet TransactionParticipant::before_handover() {
   return withheld;
 }
 
-// Ends the read-only branches with a slot that another node coordinates now. Their reads are no
-// longer valid, and they could deadlock: the new coordinator's changes would wait here for the
-// keys, while the transaction waits for that node. A branch with prepared changes stays, because
-// its transaction may have committed, unless intents have those changes.
+// Ends the read-only branches with a slot that another node leads now. Their reads are no longer
+// valid, and they could deadlock: the new leader's changes would wait here for the keys, while the
+// transaction waits for that node. A branch with prepared changes stays, because its transaction
+// may have committed, unless intents have those changes.
 void TransactionParticipant::end_branches_of_moved_slots() {
   std::vector<uint64_t> moved;
   for (const auto& [transaction_id, branch] : branches_) {
@@ -241,8 +240,8 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
   return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
 }
 
-// A transaction whose coordinator is gone has no effect unless it has committed, in which case its
-// intents outlast the branch (IntentRecovery).
+// A branch whose transaction coordinator is gone has no effect unless it has committed, in which
+// case its intents outlast the branch (IntentRecovery).
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   recovered_->complete();

@@ -36,7 +36,7 @@ std::unexpected<runtime::Error> locks_lost() {
   return runtime::fail(ErrorCode::try_again, "the transaction no longer holds its locks");
 }
 
-std::unexpected<runtime::Error> coordinator_changed() {
+std::unexpected<runtime::Error> leader_changed() {
   return runtime::fail(ErrorCode::try_again, "the coordinator of the keys has just changed");
 }
 
@@ -202,7 +202,7 @@ class TransactionStep {
   coordinator::Admission& admission() { return engine_.shard_cluster()->admission(); }
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
   bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
-  coordinator::SlotLockTable& lock_table() { return engine_.coordinator().lock_table(); }
+  coordinator::SlotLockTable& lock_table() { return engine_.scheduler().lock_table(); }
 
   bool is_no_wait() const {
     return has(Participant::kPrepare) && has(Participant::kNoWait) && !has(Participant::kLongWait);
@@ -253,7 +253,7 @@ class TransactionStep {
       if (is_over()) co_return false;
       const std::span<const object::Key> keys = next_slot_to_lock();
       if (keys.empty()) break;
-      const bool is_free = engine_.coordinator().ready(keys);
+      const bool is_free = engine_.scheduler().ready(keys);
       if (!is_free) {
         lock_table().acquire(keys[0].slot, keys, granted.sender());
         co_await granted;
@@ -358,14 +358,14 @@ class TransactionStep {
 
   runtime::Status run_commands() {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-    // A branch without changes must still coordinate its slots when it ends, or its reads may be
-    // stale. For a branch with changes, their replication proves that.
+    // A branch without changes must still lead its slots when it ends, or its reads may be stale.
+    // For a branch with changes, their replication proves that.
     const bool must_lead =
         !keys_.empty() || (has(Participant::kEndBranch) && !branch_->has_unprepared_changes);
     if (must_lead &&
         (!admission().rely_on(branch_->slots) || !join_terms() || run_->has_obsolete_key())) {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
-      return coordinator_changed();
+      return leader_changed();
     }
     // The previous holder of a lock may have left an intent behind. A lock request may be repeated
     // after this refusal, and then has its locks already.
@@ -424,7 +424,7 @@ class TransactionStep {
     if (spill != branch_->spills.end() && spill->is_drained())
       return spill->write_elements(listed, expiry_ms);
     const bool is_spilled = branch_->prepared.prepare_piece(key, [&] {
-      coordinator::KeySpace& space = engine_.coordinator().keys();
+      coordinator::KeySpace& space = engine_.scheduler().keys();
       coordinator::KeyRef to = space.open(key);
       add_listed_elements(space, listed, expiry_ms, to);
       engine_.runner().discard_events();
@@ -455,9 +455,9 @@ class TransactionStep {
         restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more());
     const runtime::Signal done;
     if (is_piece && !has(Participant::kPrepare)) {
-      engine_.coordinator().after_turn(engine_.loop(), done.sender());
+      engine_.scheduler().after_turn(engine_.loop(), done.sender());
     } else {
-      engine_.coordinator().after_journal(done.sender());
+      engine_.scheduler().after_journal(done.sender());
     }
     co_await done;
     if (is_piece) {
@@ -470,8 +470,8 @@ class TransactionStep {
 
   // ---- committing a loose transaction
 
-  // Applies prepared changes: at once if the keys are still locked and coordinated here, and
-  // otherwise after admission, like any other write. A one-phase commit is refused in that case.
+  // Applies prepared changes: at once if the keys are still locked and led here, and otherwise
+  // after admission, like any other write. A one-phase commit is refused in that case.
   Async<runtime::Status> commit() {
     branch_ = participant_.find_branch(transaction_id_);
     runtime::Status status = co_await applier_->decode();
@@ -487,7 +487,7 @@ class TransactionStep {
       // After a failover the step also has the changes of keys that the failed node had locked.
       if (is_active && !has(Participant::kOnePhase)) applier_->apply_as_replica(is_locked);
       if (is_active) participant_.end(transaction_id_);
-      if (has(Participant::kOnePhase)) co_return coordinator_changed();
+      if (has(Participant::kOnePhase)) co_return leader_changed();
       const runtime::Channel<runtime::Status> admitted;
       admission().admit(applier_->keys(), Need::change, {}, admitted.sender());
       status = co_await admitted;

@@ -43,7 +43,7 @@ std::string ValueSpill::piece_id(uint64_t number) {
 // A key that the transaction has removed again, or that has expired, gives a piece without
 // elements.
 std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
-  coordinator::KeySpace& space = engine_->coordinator().keys();
+  coordinator::KeySpace& space = engine_->scheduler().keys();
   prepared.begin();
   const coordinator::KeyRef ref = space.open(key(), coordinator::KeySpace::Touch::no);
   const bool is_string = ref.exists && ref.type() == storage::ElementType::string;
@@ -108,7 +108,7 @@ bool ValueSpill::drain(coordinator::PreparedChanges& prepared) {
 }
 
 bool ValueSpill::write_intent(uint16_t deciding_slot) {
-  coordinator::KeySpace& space = engine_->coordinator().keys();
+  coordinator::KeySpace& space = engine_->scheduler().keys();
   const storage::IntentTable& intents = engine_->store().elections().intents();
   const coordinator::KeyRef spill =
       space.open(in_slot(spill_name_), coordinator::KeySpace::Touch::no);

@@ -53,14 +53,14 @@ constexpr const char* kReadMalformed = "ERR a node cannot decode a read of sever
 ReadResult read_failure(std::string error) { return {ReadOutcome::failed, std::move(error)}; }
 
 bool is_readable_now(ShardEngine& engine, const object::Key& key) {
-  return engine.coordinator().ready({&key, 1}) &&
+  return engine.scheduler().ready({&key, 1}) &&
          engine.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
 }
 
 // The version of a missing key is a digest of its slot clock, because a key that was created and
 // removed again may have left no other trace.
 uint64_t current_version(ShardEngine& engine, const object::Key& key) {
-  coordinator::KeySpace& space = engine.coordinator().keys();
+  coordinator::KeySpace& space = engine.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   if (ref.exists) return space.version(ref);
   const object::CausalContext clock = engine.store().clocks().clock(key.slot);
@@ -96,7 +96,7 @@ class LocalReads {
 
     // A key that had to be admitted may have writes that have not committed.
     const bool awaits_commit = !admissions.empty();
-    if (result_.has_replies() && (awaits_commit || engine_.coordinator().syncs_always())) {
+    if (result_.has_replies() && (awaits_commit || engine_.scheduler().syncs_always())) {
       const uint64_t end = engine_.store().journal().end_position();
       co_await engine_.await_commit();
       if (awaits_commit && cluster_.replicator().write_quorum().timed_out(committed, end)) {
@@ -109,13 +109,13 @@ class LocalReads {
  private:
   using Need = coordinator::Admission::Need;
 
-  // A new coordinator finds the intents of committed transactions only through its
+  // A new leader finds the intents of committed transactions only through its
   // election, so a slot that is not settled is admitted as for a write. That is not
   // needed without a write quorum, because then no transaction can commit either.
   Async<void> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
-    if (!view.self_coordinates(slot)) co_return fail(kReadMoved);
+    if (!view.self_leads(slot)) co_return fail(kReadMoved);
     const auto reachable = static_cast<unsigned>(std::ranges::count_if(
         view.preference_list(slot), [&](auto place) { return view.member(place).responds(); }));
     if (reachable < view.quorum().read) {
@@ -274,7 +274,7 @@ Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> nod
   co_return decode_read_response(*response, reads);
 }
 
-// Groups the keys: those that can be read here, and the others by their coordinators.
+// Groups the keys: those that can be read here, and the others by their leaders.
 std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const VersionedReads& reads) {
   struct AtNode {
     std::optional<object::NodeId> node;

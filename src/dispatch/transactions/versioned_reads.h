@@ -3,8 +3,8 @@
 // key. They lock nothing.
 //
 // A key is read on this node if Admission allows a read without a quorum, and otherwise at the
-// key's coordinator, which waits while a transaction has locked the key. So a read that begins
-// after any change of a transaction was visible finds all its other changes, too.
+// key's leader, which waits while a transaction has locked the key. So a read that begins after any
+// change of a transaction was visible finds all its other changes, too.
 //
 //   request  = the command for the first key (request_codec.h), flags u8,
 //              (key, version fixed64 if it validates) …
@@ -59,7 +59,7 @@ struct ReadResult {
   void add(ReadResult other);
 };
 
-// Reads the keys, here or at their coordinators.
+// Reads the keys, here or at their leaders.
 // REQUIRES: there are keys, all of this shard, and they stay valid until it ends.
 runtime::Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads);
 

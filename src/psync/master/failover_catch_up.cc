@@ -25,8 +25,8 @@ void FailoverCatchUp::start() {
   const auto view = cluster.view();
   const auto& shape = engine_.store().shape();
   for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
-    // A coordinator pulls its slots anyway when it settles them.
-    if (!view->holds(slot, view->self()) || view->self_coordinates(slot)) continue;
+    // A leader pulls its slots anyway when it settles them.
+    if (!view->holds(slot, view->self()) || view->self_leads(slot)) continue;
     std::vector<object::NodeId> others;
     for (const auto place : view->replicas(slot)) {
       const cluster::ClusterView::Node& replica = view->member(place);

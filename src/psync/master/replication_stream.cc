@@ -64,7 +64,7 @@ std::optional<std::vector<RemoteSlots>> ReplicationStream::remote_slots() const 
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
     if (view.holds(slot, view.self())) continue;
-    const auto place = view.coordinator(slot);
+    const auto place = view.leader(slot);
     if (place == cluster::ClusterView::kNobody) return std::nullopt;
     const object::NodeId& node = view.member(place).id;
     auto at = std::ranges::find(remote_slots, node, &RemoteSlots::node);

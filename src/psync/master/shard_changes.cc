@@ -120,7 +120,7 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
     change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
   }
   type_ops_in(engine_, ref.type())
-      .replica.before_change(change, engine_.coordinator().keys(), ref, element);
+      .replica.before_change(change, engine_.scheduler().keys(), ref, element);
 }
 
 ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
@@ -136,7 +136,7 @@ ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
 bool ShardChanges::has_element(const object::Key& key, Entry& entry,
                                std::string_view element) const {
   const coordinator::KeyRef ref{key, &entry, true};
-  return engine_.coordinator().keys().element(ref, element).has_value();
+  return engine_.scheduler().keys().element(ref, element).has_value();
 }
 
 void ShardChanges::note_details(const object::Key& key) {
@@ -250,7 +250,7 @@ void ShardChanges::send() {
 
 // A replica that catches up gets the changes in any order.
 bool ShardChanges::has_sent_whole_state() const {
-  if (!changes_.empty() || has_large_key() || engine_.coordinator().lock_table().has_transactions())
+  if (!changes_.empty() || has_large_key() || engine_.scheduler().lock_table().has_transactions())
     return false;
   return !engine_.clustered() || (engine_.store().elections().intents().all().empty() &&
                                   !engine_.shard_cluster()->catch_up().behind());
@@ -290,7 +290,7 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
   if (holds_back(key, id, at->second)) return;
   KeyChanges changes = std::move(at->second);
   changes_.erase(at);  // This comes first, because opening an expired key records a new change.
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   add_to_batch(batch, key.db, [&](KeyCommands& commands) {
     if (transfer_ && transfer_->id == id) {
       const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
@@ -319,7 +319,7 @@ bool ShardChanges::is_incomplete(const object::Key& key) const {
   if (storage::is_being_replaced(store.elections().intents(), key)) return true;
   if (engine_.clustered()) return false;
   const Entry* const entry = store.find(key);
-  return engine_.coordinator().lock_table().closed(key) && storage::is_visible(entry) &&
+  return engine_.scheduler().lock_table().closed(key) && storage::is_visible(entry) &&
          entry->collection() != nullptr && entry->memory_bytes() >= part_bytes(store) / 2;
 }
 
@@ -361,7 +361,7 @@ void ShardChanges::write_piece(Batch& batch) {
   const std::string& id = last_transferred_;
   const object::Key key = key_of(id, engine_.hash_seed());
   if (engine_.store().find(key) == nullptr) return void(change_of(key));
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   const bool ready =
       transfer_ ? transfer_->pieces.can_continue(ref) : is_sent_in_pieces(space, ref);

@@ -116,7 +116,7 @@ class MasterLinkImpl final : public MasterLink {
 void MasterLinkImpl::set_view(const cluster::ClusterView& view) {
   const bool had_master = std::exchange(has_master_, view.followed().has_value());
   const object::Key own = object::Key::of(kReplicaOffsetKey, 0, parts_.engine.hash_seed());
-  const bool here = !view.yet_to_join() && view.self_coordinates(own.slot);
+  const bool here = !view.yet_to_join() && view.self_leads(own.slot);
   const auto master = here ? view.followed() : std::nullopt;
   if (here && had_master && !has_master_) {
     parts_.engine.sessions().open(std::make_unique<OwnKeyRemoval>(parts_.engine),

@@ -106,7 +106,7 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
   std::vector<KeyValues> read(keys.size());
   try {
     worker_.visit_keys(keys, pace_, [&](size_t i) {
-      KeyReader reader(worker_.engine().coordinator().keys(), keys[i], *definition_);
+      KeyReader reader(worker_.engine().scheduler().keys(), keys[i], *definition_);
       if (!reader.exists()) return;
       try {
         if (!reader.passes_filter()) return;

@@ -33,14 +33,14 @@ void TransactionTrace::will_write(const object::Key& key) {
     if (engine_.shards() > 1 || view.groups().all().size() > 1) note_change();
     return;
   }
-  if (!engine_.coordinator().lock_table().closed(key)) return;
+  if (!engine_.scheduler().lock_table().closed(key)) return;
   locked_.try_emplace(key.id(), object::Key{{}, key.hash, key.slot, key.db});
   if (!std::exchange(is_awaiting_, true)) engine_.coroutines().start(await_unlocking());
 }
 
 runtime::Async<void> TransactionTrace::await_unlocking() {
   const auto are_all_unlocked = [this] {
-    const coordinator::SlotLockTable& locks = engine_.coordinator().lock_table();
+    const coordinator::SlotLockTable& locks = engine_.scheduler().lock_table();
     const auto is_unlocked = [&locks](const auto& of) { return !locks.closed(of.second); };
     if (erase_if(locked_, is_unlocked) != 0) note_change();
     return locked_.empty();
@@ -64,7 +64,7 @@ TransactionStamp TransactionTrace::stamp() const {
 
 bool TransactionTrace::has_partial_value(const Definition& index) const {
   const auto is_kept = [this](const object::Key& key) {
-    return engine_.coordinator().lock_table().kept(key);
+    return engine_.scheduler().lock_table().kept(key);
   };
   const auto replaces_document = [&](const auto& record) {
     const auto key = storage::replaced_key(record.first, record.second);

@@ -7,7 +7,7 @@ namespace quorate::redis::search {
 
 SetIndexes::SetIndexes(ShardEngine& engine, Worker& worker)
     : engine_(engine),
-      space_(engine.coordinator().keys()),
+      space_(engine.scheduler().keys()),
       worker_(worker),
       bytes_by_database_(engine.store().shape().databases) {
   space_.set_vector_graphs(this);

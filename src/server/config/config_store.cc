@@ -243,7 +243,7 @@ runtime::Status ConfigStore::check_change(const Config& next,
   if (next.hold_data_format && !current_->hold_data_format) {
     return refused("hold-data-format", "the data has the new format already");
   }
-  // An older coordinator would evict the keys of all databases.
+  // An older leader would evict the keys of all databases.
   if (!next.database_maxmemory.empty() && current_->database_maxmemory.empty() &&
       data_format_ < cluster::kSharedCacheFormat) {
     return refused("database-maxmemory",

@@ -31,7 +31,7 @@ class ClockWatch {
       : loop_(loop), links_(links), self_(self) {}
 
   const runtime::ClockCheck& check() const { return check_; }
-  // A node whose clock was last found wrong counts towards quorums, but should not coordinate.
+  // A node whose clock was last found wrong counts towards quorums, but should not lead.
   cluster::Liveness best_liveness() const {
     return is_wrong_ ? cluster::Liveness::returning : cluster::Liveness::alive;
   }

@@ -372,9 +372,9 @@ void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& loc
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);
 }
 
-// An empty node that is about to join nodes with data must not coordinate slots before it has
-// caught up, so it becomes `returning` until its shards report otherwise. If it is still alone
-// after a timeout, it becomes `alive` again.
+// An empty node that is about to join nodes with data must not lead slots before it has caught up,
+// so it becomes `returning` until its shards report otherwise. If it is still alone after a
+// timeout, it becomes `alive` again.
 void ClusterControlImpl::expect_data() {
   constexpr uint64_t kJoinTimeoutUs = 3'000'000;
   const auto replace = [this](Liveness from, Liveness to) {

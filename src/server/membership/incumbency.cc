@@ -7,10 +7,10 @@ namespace quorate::server {
 
 using cluster::ClusterView;
 
-// The view may name the previous coordinator again by now, but its term has ended.
+// The view may name the previous leader again by now, but its term has ended.
 void Incumbency::on_elected(cluster::Gossip& gossip, const ClusterView& view, uint64_t round) {
   const cluster::MemberList& members = gossip.members();
-  if (view.has_one_coordinator()) {
+  if (view.has_one_leader()) {
     if (cluster::incumbent_of(members) == self_) return;
     return announce(gossip, view, cluster::incumbent_setting(members, self_, self_, round));
   }
@@ -26,8 +26,7 @@ void Incumbency::on_elected(cluster::Gossip& gossip, const ClusterView& view, ui
   }
 }
 
-// A member that returns may take itself for a coordinator, and serves no client until it knows
-// better.
+// A member that returns may take itself for a leader, and serves no client until it knows better.
 void Incumbency::on_liveness(cluster::Gossip& gossip, const object::NodeId& member,
                              cluster::Liveness liveness) {
   if (member == self_) return;
@@ -50,8 +49,7 @@ void Incumbency::on_liveness(cluster::Gossip& gossip, const object::NodeId& memb
 
 void Incumbency::check(cluster::Gossip& gossip, const ClusterView& view) {
   end_probations(gossip, view);
-  if (view.has_one_coordinator() && view.self_coordinates(0))
-    yield_to_higher_priority(gossip, view);
+  if (view.has_one_leader() && view.self_leads(0)) yield_to_higher_priority(gossip, view);
 }
 
 bool Incumbency::has_served_probation(const object::NodeId& member) {

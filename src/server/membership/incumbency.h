@@ -1,15 +1,15 @@
-// Incumbency keeps the coordinators where they are (docs/internals/elections.md, "Who campaigns").
+// Incumbency keeps the leaders where they are (docs/internals/elections.md, "Who campaigns").
 //
-// With one coordinator, the winner of an election announces itself as the incumbent, which every
-// view prefers to other members of the same liveness. So a node that returns causes no second
-// handover. The incumbent hands over only to a member with a higher priority that has not failed
-// for kProbationUs.
+// With one leader, a newly elected leader announces itself as the incumbent, which every view
+// prefers to other members of the same liveness. So a node that returns causes no second handover.
+// The incumbent hands over only to a member with a higher priority that has not failed for
+// kProbationUs.
 //
 // With several groups, a member that returns gets its share back. If it fails again within
-// kProbationUs, the winner of an election puts it on probation until it has not failed for so long.
+// kProbationUs, a newly elected leader puts it on probation until it has not failed for so long.
 //
-// Only the winner of an election demotes another member, so a node that is cut off never does.
-// Thread: the control thread.
+// Only a newly elected leader demotes another member, so a node that is cut off never does. Thread:
+// the control thread.
 #pragma once
 
 #include <cstdint>

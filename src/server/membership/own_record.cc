@@ -47,8 +47,8 @@ Member record_of(const ClusterControlSettings& settings, const Member& before) {
   return own;
 }
 
-// A coordinator that has restarted has lost the receipts of its last writes, so another member
-// should decide about these.
+// A leader that has restarted has lost the receipts of its last writes, so another member should
+// decide about these.
 void resign(const object::NodeId& self, MemberList& list) {
   if (cluster::incumbent_of(list) != self) return;
   std::optional<object::NodeId> successor;

@@ -167,7 +167,7 @@ runtime::Status NodeImpl::open_cluster() {
   settings.machine = runtime::host_name();
   settings.shards = static_cast<uint16_t>(shards_.size());
   for (auto& shard : shards_)
-    settings.disk_waits.push_back(&shard->engine().coordinator().disk_waits());
+    settings.disk_waits.push_back(&shard->engine().scheduler().disk_waits());
   if (auto read = read_configured_users(settings); !read) return read;
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   auto control = ClusterControl::make(

@@ -160,7 +160,7 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
 storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view,
                                                  unsigned shards) {
-  if (!view.has_one_coordinator() || view.alone() || !view.self_coordinates(0)) return own;
+  if (!view.has_one_leader() || view.alone() || !view.self_leads(0)) return own;
   const auto lower = [](uint64_t& limit, uint64_t other) {
     if (other != 0 && (limit == 0 || other < limit)) limit = other;
   };

@@ -21,8 +21,8 @@ redis::EngineSettings engine_settings(const Config& config);
 redis::MasterLinkSettings master_link_settings(const Config& config);
 // Sizes are divided among the shards.
 storage::StoreSettings store_settings(const Config& config, unsigned shards);
-// Returns the settings with which a single coordinator evicts: those with the smallest limits of
-// all replicas. Any other node keeps its own.
+// Returns the settings with which a single leader evicts: those with the smallest limits of all
+// replicas. Any other node keeps its own.
 storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view, unsigned shards);
 cluster::Candidacy candidacy(const Config& config);

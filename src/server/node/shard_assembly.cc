@@ -63,7 +63,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(users_, services.users, parts.commands);
   make_service(acl_log_, services.acl_log);
   make_service(times_, services.times, engine_);
-  make_service(key_waits_, services.key_waits, parts.commands.types(), parts.coordinator.keys(),
+  make_service(key_waits_, services.key_waits, parts.commands.types(), parts.scheduler.keys(),
                parts.loop);
   make_service(scripts_, services.scripts, parts.control.info().redis_version, parts.random);
   make_service(functions_, services.functions, engine_);
@@ -106,7 +106,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   parts.loop.set_turn_end([this] { end_turn(); });
   constexpr uint64_t kSecondUs = 1'000'000;
   second_timer_ = parts.loop.start_timer(kSecondUs, kSecondUs, [this] { every_second(); });
-  engine_.store().syncs().on_synced([this] { engine_.coordinator().release_waiters(); });
+  engine_.store().syncs().on_synced([this] { engine_.scheduler().release_waiters(); });
 }
 
 ShardAssembly::~ShardAssembly() { engine_.cancel_waiting_work(); }
@@ -207,8 +207,8 @@ void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
   for (const auto& [id, session] : *sessions_) session->swap_databases(move);
 }
 
-// Moves every wait for a key to the node that coordinates the key under the new view, and updates
-// the other services that depend on the shard's cluster.
+// Moves every wait for a key to the node that leads the key under the new view, and updates the
+// other services that depend on the shard's cluster.
 void ShardAssembly::follow_view() {
   outbox_->follow_view();  // Clients can subscribe while the node loads.
   const auto& view = engine_.shard_cluster()->view();

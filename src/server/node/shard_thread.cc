@@ -37,12 +37,12 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
                                  shared.cold_reader, shared.checkpoint_thread, actors,
                                  shared.memory_shares, &shared.compressor},
       shape, shard->configured_);
-  shard->coordinator_ =
-      std::make_unique<coordinator::ShardCoordinator>(*shard->loop_, *shard->store_, actors);
-  shard->coordinator_->set_syncs_always(journal_options.policy == storage::SyncPolicy::always);
+  shard->scheduler_ =
+      std::make_unique<coordinator::ShardScheduler>(*shard->loop_, *shard->store_, actors);
+  shard->scheduler_->set_syncs_always(journal_options.policy == storage::SyncPolicy::always);
   shard->assembly_ = std::make_unique<ShardAssembly>(
-      redis::ShardEngine::Parts{*shard->loop_, *shard->random_, *shard->coordinator_,
-                                shared.commands, shared.control},
+      redis::ShardEngine::Parts{*shard->loop_, *shard->random_, *shard->scheduler_, shared.commands,
+                                shared.control},
       shape.shard, engine_settings(config));
   if (shared.peers) {
     shard->join_peers(shared, shape);
@@ -109,7 +109,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   if (shared.node_tls != nullptr) tls_connector_ = connector_over(shared.node_tls, *loop_);
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   cluster_ = std::make_unique<coordinator::ShardCluster>(
-      coordinator::ShardCluster::Parts{*loop_, connector, *random_, *coordinator_, actors_->table(),
+      coordinator::ShardCluster::Parts{*loop_, connector, *random_, *scheduler_, actors_->table(),
                                        *actors_},
       std::move(settings));
   assembly_->serve_peers(*cluster_, [this](const auto& url) { return connector_to_region(url); });
@@ -124,7 +124,7 @@ ShardThread::~ShardThread() {
   master_connector_.reset();
   assembly_.reset();
   cluster_.reset();
-  coordinator_.reset();
+  scheduler_.reset();
   store_.reset();
 }
 
@@ -212,7 +212,7 @@ void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
     apply_store_settings();
     store_->journal().set_policy(policy);
     store_->journal().raise_version(static_cast<uint32_t>(format));
-    coordinator_->set_syncs_always(policy == storage::SyncPolicy::always);
+    scheduler_->set_syncs_always(policy == storage::SyncPolicy::always);
   });
 }
 
@@ -238,7 +238,7 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
     engine().regions()->stop();
     cluster_->leave([this] {
       // The requests of other nodes get their responses in this turn and the next.
-      coordinator_->after_turn(*loop_, [this] {
+      scheduler_->after_turn(*loop_, [this] {
         loop_->post([this] {
           cluster_->part();  // Otherwise there would always be more to make durable.
           end_when_durable();
@@ -267,14 +267,14 @@ void ShardThread::join() {
 }
 
 void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key) {
-  std::vector<coordinator::ShardCoordinator*> coordinators;
+  std::vector<coordinator::ShardScheduler*> schedulers;
   std::vector<redis::ShardEngine*> engines;
   for (const auto& shard : shards) {
-    coordinators.push_back(&shard->coordinator());
+    schedulers.push_back(&shard->scheduler());
     engines.push_back(&shard->engine());
   }
   for (const auto& shard : shards) {
-    shard->coordinator().connect(coordinators);
+    shard->scheduler().connect(schedulers);
     shard->engine().connect(engines);
     shard->engine().set_cluster_key(cluster_key);
   }

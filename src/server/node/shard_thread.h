@@ -1,4 +1,4 @@
-// ShardThread owns everything that belongs to one shard (its loop, store, coordinator and
+// ShardThread owns everything that belongs to one shard (its loop, store, scheduler and
 // ShardAssembly) and the thread on which it runs.
 //
 // Thread: it is built and recovered on the control thread. After run() only its own thread touches
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/http/http_site.h"
@@ -68,7 +68,7 @@ class ShardThread {
 
   runtime::UvLoop& loop() { return *loop_; }
   storage::ShardStore& store() { return *store_; }
-  coordinator::ShardCoordinator& coordinator() { return *coordinator_; }
+  coordinator::ShardScheduler& scheduler() { return *scheduler_; }
   redis::ShardEngine& engine() { return assembly_->engine(); }
   ShardAssembly& assembly() { return *assembly_; }
 
@@ -109,7 +109,7 @@ class ShardThread {
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<ShardActors> actors_;
   std::unique_ptr<storage::ShardStore> store_;
-  std::unique_ptr<coordinator::ShardCoordinator> coordinator_;
+  std::unique_ptr<coordinator::ShardScheduler> scheduler_;
   std::unique_ptr<coordinator::ShardCluster> cluster_;
   std::unique_ptr<ShardAssembly> assembly_;
   storage::StoreSettings configured_;  // as this node's own configuration has them

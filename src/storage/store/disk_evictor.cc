@@ -24,7 +24,7 @@ constexpr uint64_t kDebtDivisor = 50, kDebtBytesMin = 256u << 10;
 // least this part of the rows' budget.
 constexpr uint64_t kRoundDivisor = 100;
 constexpr uint64_t kRestUs = 500'000;
-// A node that coordinates few keys evicts at least this part of a round.
+// A node that leads few keys evicts at least this part of a round.
 constexpr double kRoundShareMin = 1.0 / 8;
 constexpr uint64_t kDiskColdnessValidUs = 500'000, kCollectDebtUs = 20'000;
 constexpr uint64_t kFillingUs = 10'000'000;
@@ -69,8 +69,8 @@ uint64_t DiskEvictor::take_written_bytes() {
   return bytes - std::exchange(counted_journal_bytes_, bytes);
 }
 
-// Up to a ratio of 1, each coordinator evicts by its share of the keys, because the others do so
-// too. A disk that fills beyond that is fuller than theirs, and its node takes over the rest.
+// Up to a ratio of 1, each leader evicts by its share of the keys, because the others do so too. A
+// disk that fills beyond that is fuller than theirs, and its node takes over the rest.
 void DiskEvictor::follow_writes(const DiskBudget& budget, uint64_t written_bytes) {
   const double share = pool_.evictor().own_fraction();
   const double ratio = budget.eviction_ratio();
@@ -263,7 +263,7 @@ bool DiskEvictor::passes_on(const Candidate& victim) {
   return passed != DiskDebts::Passed::no;
 }
 
-// If the coordinator keeps the key, KeyPools adds its bytes to the debt again.
+// If the leader keeps the key, KeyPools adds its bytes to the debt again.
 void DiskEvictor::request_eviction(const Candidate& victim) {
   const object::Key key = victim.key();
   if (!pool_.evicts() || !pool_.contains(key.db) || !pool_.evictor().is_allowed()) return;

@@ -6,10 +6,10 @@
 // the budget, as after a change of the limit, are removed in rounds, with a checkpoint after each.
 //
 // Rows of all strata (strata.h) are scanned on a cold-read thread, and the best eighth of them are
-// loaded and removed. A victim that another node coordinates is left to that node
-// (eviction_request.h). One that is hotter than those of another shard stays, and that shard takes
-// over its part of the debt. Only the common pool (key_pools.h) has victims. Thread: the shard's.
-// See docs/internals/eviction.md.
+// loaded and removed. A victim that another node leads is left to that node (eviction_request.h).
+// One that is hotter than those of another shard stays, and that shard takes over its part of the
+// debt. Only the common pool (key_pools.h) has victims. Thread: the shard's. See
+// docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>

@@ -58,7 +58,7 @@ Ballot decode_term(object::ByteReader& in) {
   return term;
 }
 
-void Standing::encode(object::ByteWriter& out) const {
+void HardState::encode(object::ByteWriter& out) const {
   promised.encode(out);
   encode_term(installed, out);
   complete.encode(out);
@@ -69,29 +69,29 @@ void Standing::encode(object::ByteWriter& out) const {
 }
 
 // Before format 13, the place of `closed` had another ballot, and there was no flag for it.
-Standing Standing::decode(object::ByteReader& in) {
-  Standing standing{Ballot::decode(in), decode_term(in), Ballot::decode(in),
-                    Ballot::decode(in), in.byte() != 0,  Ballot::decode(in)};
+HardState HardState::decode(object::ByteReader& in) {
+  HardState hard_state{Ballot::decode(in), decode_term(in), Ballot::decode(in),
+                       Ballot::decode(in), in.byte() != 0,  Ballot::decode(in)};
   const uint8_t flags = in.byte();
-  standing.is_active = (flags & kActiveFlag) != 0;
-  if ((flags & kClosedFlag) == 0) standing.closed = {};
-  return standing;
+  hard_state.is_active = (flags & kActiveFlag) != 0;
+  if ((flags & kClosedFlag) == 0) hard_state.closed = {};
+  return hard_state;
 }
 
 // ---- updates
 
-void ElectionState::save(const Standing& standing) {
-  if (standing == standing_) return;
+void ElectionState::save(const HardState& hard_state) {
+  if (hard_state == hard_state_) return;
   flush();
   if (!std::exchange(is_stored_, true)) store_.log_definition(group_);
-  standing_ = standing;
-  store_.log_standing(group_.id, standing_);
+  hard_state_ = hard_state;
+  store_.log_hard_state(group_.id, hard_state_);
 }
 
 void ElectionState::forget() {
   QUORATE_ASSERT(tail_.empty());
   flush();
-  standing_ = {};
+  hard_state_ = {};
   if (std::exchange(is_stored_, false)) store_.log(ElectionStore::Kind::removal, group_.id, 0, {});
 }
 

@@ -16,10 +16,10 @@ std::string encoded_definition(const GroupDefinition& group) {
   return body;
 }
 
-std::string encoded_standing(const Standing& standing) {
+std::string encoded_hard_state(const HardState& hard_state) {
   std::string body;
   object::ByteWriter out(body);
-  standing.encode(out);
+  hard_state.encode(out);
   return body;
 }
 
@@ -91,8 +91,8 @@ void ElectionStore::log_definition(const GroupDefinition& group) {
   log(Kind::definition, group.id, 0, encoded_definition(group));
 }
 
-void ElectionStore::log_standing(uint64_t group, const Standing& standing) {
-  log(Kind::standing, group, 0, encoded_standing(standing));
+void ElectionStore::log_hard_state(uint64_t group, const HardState& hard_state) {
+  log(Kind::hard_state, group, 0, encoded_hard_state(hard_state));
 }
 
 // ---- checkpoints and recovery
@@ -116,7 +116,7 @@ std::optional<std::pair<std::string, std::string>> ElectionStore::take_for_check
   for (const auto& [id, state] : groups_) {
     if (!state.is_stored()) continue;
     add(Kind::definition, id, 0, encoded_definition(state.group()));
-    add(Kind::standing, id, 0, encoded_standing(state.standing()));
+    add(Kind::hard_state, id, 0, encoded_hard_state(state.hard_state()));
     for (const ElectionState::Turn& turn : state.tail()) {
       add(Kind::extension, id, turn.number, turn.keys);
     }
@@ -169,15 +169,15 @@ bool ElectionStore::apply(object::ByteReader& in) {
   const auto at = groups_.find(group);
   if (at == groups_.end() || !at->second.is_stored_) return true;
   ElectionState& state = at->second;
-  if (kind == Kind::standing) {
-    state.standing_ = Standing::decode(in);
+  if (kind == Kind::hard_state) {
+    state.hard_state_ = HardState::decode(in);
   } else if (kind == Kind::extension) {
     state.keys_of(turn) += in.raw(in.remaining());
   } else if (kind == Kind::retirement) {
     state.remove_turns(turn);
   } else {
     state.remove_turns(UINT64_MAX);
-    state.standing_ = {};
+    state.hard_state_ = {};
     state.is_stored_ = false;
   }
   return in.finished();

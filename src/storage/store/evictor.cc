@@ -24,7 +24,7 @@ constexpr uint64_t kPausePerBarrenPass = 9;
 // A compressor is behind if more than this part of the keys wait for it.
 constexpr uint64_t kWaitingValuesDivisor = 64;
 
-// A replica that compresses later than the coordinator is full of values that will fit.
+// A replica that compresses later than the leader is full of values that will fit.
 bool awaits_compression(const ShardStore& store, const KeyPool& pool) {
   return !CacheBudget(store, pool).is_exhausted() &&
          store.compression_statistics().waiting_values >
@@ -56,7 +56,7 @@ bool Evictor::may_evict(const object::Key& key, const Entry* entry) const {
 
 void Evictor::evict(const object::Key& key, Entry* entry, uint64_t cache_bytes) {
   store_.log().feed().will_lose(key, Loss::evicted);
-  // This node sees only the evictions of the keys that it coordinates.
+  // This node sees only the evictions of the keys that it leads.
   const double own_bytes = static_cast<double>(cache_bytes) * share_.key_fraction();
   usage_.note_evicted(key, *entry, static_cast<uint64_t>(own_bytes));
   ++core_.statistics().evicted_keys;
@@ -88,7 +88,7 @@ bool Evictor::end_turn() {
   const uint64_t created = all_created - std::exchange(created_keys_, all_created);
   if (balance_.is_outdated()) publish_coldness();
   if (!CacheBudget(store_, pool_).is_full()) return true;
-  // Other coordinators, or the end of a transaction, will soon give better victims.
+  // Other leaders, or the end of a transaction, will soon give better victims.
   const bool may_wait = share_.key_fraction() == 0 || strata_.has_pinned_victims();
   if (may_wait && (!has_too_much(may_wait) || awaits_compression(store_, pool_))) return true;
   const PlaceOrder order(core_, &pool_);
@@ -112,7 +112,7 @@ bool Evictor::accepts_writes_without_victim() const {
   // A transaction can pin all victims for a moment, because a database is a single slot.
   if (!pool_.eviction().volatile_only() && store_.pins().any_in_use() && pool_.candidates() != 0)
     return true;
-  // In a cluster the other coordinators may still make room.
+  // In a cluster the other leaders may still make room.
   const CacheBudget budget(store_, pool_);
   return core_.keeps_tombstones() ? !budget.keys_overflow() : !budget.keys_exceed_limit();
 }

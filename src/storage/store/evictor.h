@@ -2,8 +2,8 @@
 // the keys that its eviction policy ranks highest.
 //
 // The victims are the best of a small sample, to which all parts of the pool contribute (strata.h).
-// In a cluster only a key's coordinator evicts it, so the evictor requests the eviction of the
-// other victims (eviction_request.h). The work per turn is bounded. Thread: the shard's. See
+// In a cluster only a key's leader evicts it, so the evictor requests the eviction of the other
+// victims (eviction_request.h). The work per turn is bounded. Thread: the shard's. See
 // docs/internals/eviction.md.
 #pragma once
 
@@ -13,8 +13,8 @@
 
 #include "quorate/storage/store/shard_store.h"
 
-#include "storage/store/coordinator_share.h"
 #include "storage/store/key_usage.h"
+#include "storage/store/leader_share.h"
 #include "storage/store/place_order.h"
 #include "storage/store/shard_balance.h"
 #include "storage/store/strata.h"
@@ -38,7 +38,7 @@ class Evictor {
   bool may_evict(const object::Key& key, const Entry* entry) const;
   // Removes the key from a cache of that size.
   void evict(const object::Key& key, Entry* entry, uint64_t cache_bytes);
-  // The fraction of the pool's keys that this node coordinates.
+  // The fraction of the pool's keys that this node leads.
   double own_fraction() { return share_.key_fraction(); }
 
  private:
@@ -68,7 +68,7 @@ class Evictor {
   StoreCore& core_;
   const KeyPool& pool_;
   KeyUsage& usage_;
-  CoordinatorShare share_;
+  LeaderShare share_;
   uint64_t created_keys_ = 0;  // the pool's count at the end of the last turn
   Strata strata_;
   ShardBalance balance_;

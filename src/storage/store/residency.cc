@@ -277,7 +277,7 @@ bool Residency::release_segments() {
          store_.workers().pager->release(common_bytes() - memory_limit()) != 0;
 }
 
-// A cache evicts its keys instead, unless their coordinator is another node that fails to.
+// A cache evicts its keys instead, unless their leader is another node that fails to.
 bool Residency::demotes_keys(uint16_t db, uint16_t slot) const {
   const KeyPool& pool = store_.pools().of(db);
   if (!pool.is_cache()) return !store_.pools().has_limits() || must_demote(pool);

@@ -31,7 +31,7 @@ class Strata {
 
   Strata(ShardStore& store, const KeyPool& pool);
 
-  // Whether the place may have a victim, judged by its counts alone. Its coordinator may be another
+  // Whether the place may have a victim, judged by its counts alone. Its leader may be another
   // node.
   bool may_have_victims(const RowKey& place) const;
 

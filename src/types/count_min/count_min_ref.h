@@ -7,8 +7,8 @@
 //   'w' root's payload, array u64   varint: the sum of the increments in this array
 //   'p' array u64, number u32       a piece of the array's counters (sparse_bytes.h)
 //
-// Each node that has coordinated increments has its own array, and a counter is the sum over all
-// arrays. So concurrent increments add up. Thread: the shard's.
+// Each node that has made increments as a leader has its own array, and a counter is the sum over
+// all arrays. So concurrent increments add up. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

@@ -522,7 +522,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "Adds a floating-point amount to a hash field, treating a missing field as 0."),
     CommandSpec("hkeys", 2, kReadonly, kKeyRead, &hkeys_command, "key", "2.0.0",
                 "O(N) for a hash of N fields.", "Lists a hash's field names.",
-                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
+                {.tips = kNondeterministicOrderTips, .on_leader = true}),
     CommandSpec("hlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &hlen_command, "key",
                 "2.0.0", "O(1)", "Counts a hash's fields."),
     CommandSpec("hmget", -3, kReadonly | kFast | kNamesElement, kKeyRead, &hmget_command,
@@ -565,7 +565,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?", "2.8.0",
                 "O(1) per call at a fixed COUNT, so a full scan of N fields takes O(N).",
                 "Returns the next page of a hash's contents and a cursor to continue from.",
-                {.tips = kNondeterministicTips, .on_coordinator = true}),
+                {.tips = kNondeterministicTips, .on_leader = true}),
     CommandSpec("hset", -4, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyUpdated,
                 &hset_command, "key data(field value)*", "2.0.0",
                 "O(1) B+ tree operations per field.",
@@ -590,7 +590,7 @@ constexpr CommandSpec kHashCommands[] = {
                 {.tips = kNondeterministicTips}),
     CommandSpec("hvals", 2, kReadonly, kKeyRead, &hvals_command, "key", "2.0.0",
                 "O(N) for a hash of N fields.", "Lists a hash's values without their field names.",
-                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
+                {.tips = kNondeterministicOrderTips, .on_leader = true}),
 };
 
 }  // namespace

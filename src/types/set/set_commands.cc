@@ -319,7 +319,7 @@ constexpr CommandSpec kSetCommands[] = {
                 "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
                 "O(1) per call at a fixed COUNT, so a full scan of N members takes O(N).",
                 "Returns the next page of a set's members and a cursor to continue from.",
-                {.tips = kNondeterministicTips, .on_coordinator = true}),
+                {.tips = kNondeterministicTips, .on_leader = true}),
     CommandSpec("sunion", -2, kReadonly, kKeysRead, &sunion_command, "key*", "1.0.0",
                 "O(T) for T members in all sets together.",
                 "Lists every member that occurs in at least one of the given sets.",

@@ -5,8 +5,8 @@
 //   'c' writer u64              minimum, maximum, { mean, weight } …
 //   'v' writer u64 number u32   up to 16 values that are not in the writer's centroids yet
 //
-// The numbers in these payloads are doubles. Each node that has coordinated additions has its own
-// parts, and a read merges all of them, so concurrent additions add up. A node rewrites its
+// The numbers in these payloads are doubles. Each node that has made additions as a leader has its
+// own parts, and a read merges all of them, so concurrent additions add up. A node rewrites its
 // centroids only when it has collected about four values for each. Thread: the shard's.
 #pragma once
 

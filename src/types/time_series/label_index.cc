@@ -70,7 +70,7 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
   const coordinator::KeyRef ref{key, store_.find(key), true};
   series::Labels labels;
   if (storage::is_visible(ref.entry) && ref.type() == series::SeriesRef::kType)
-    labels = series::SeriesRef(engine_.coordinator().keys(), ref).labels();
+    labels = series::SeriesRef(engine_.scheduler().keys(), ref).labels();
   if (const auto old = database.labels.find(id); old != database.labels.end()) {
     if (old->second == labels) return;
     for (const auto& label : old->second) {
@@ -90,7 +90,7 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
 }
 
 std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
-  coordinator::KeySpace& space = engine_.coordinator().keys();
+  coordinator::KeySpace& space = engine_.scheduler().keys();
   const coordinator::KeyRef key = space.open(key_of(db, id));
   if (!key.exists || key.type() != series::SeriesRef::kType) return std::nullopt;
   return std::optional<series::SeriesRef>(std::in_place, space, key);
@@ -137,7 +137,7 @@ runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
   std::ranges::sort(any);
   any.erase(std::unique(any.begin(), any.end()), any.end());
   std::vector<Id> ids;
-  if (engine_.clustered() || !engine_.coordinator().lock_table().has_transactions())
+  if (engine_.clustered() || !engine_.scheduler().lock_table().has_transactions())
     database->may_be_partial = false;
   if (database->may_be_partial) ++database->first_version;
   uint64_t version = database->first_version;

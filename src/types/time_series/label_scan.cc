@@ -31,11 +31,11 @@ struct ShardTask : LabelScan {
 std::string tagged(PartTag tag, const std::string& bytes) { return static_cast<char>(tag) + bytes; }
 
 uint64_t version_if_unlocked(ShardEngine& engine, const object::Key& key) {
-  if (engine.coordinator().lock_table().closed(key) ||
+  if (engine.scheduler().lock_table().closed(key) ||
       storage::is_being_replaced(engine.store().elections().intents(), key)) {
     return Match::kLocked;
   }
-  coordinator::KeySpace& space = engine.coordinator().keys();
+  coordinator::KeySpace& space = engine.scheduler().keys();
   return space.version({key, engine.store().find(key), true});
 }
 

@@ -36,12 +36,12 @@ bool Links::is_named(std::string_view name) {
   return names_.contains(name);
 }
 
-// In a cluster, a slot has one lock and one coordinator.
+// In a cluster, a slot has one lock and one leader.
 bool Links::can_use(std::string_view name) {
   ShardEngine& engine = command_.engine;
   if (is_named(name)) return true;
   const object::Key key = engine.placement().key(name, command_.db);
-  const coordinator::SlotLockTable& locks = engine.coordinator().lock_table();
+  const coordinator::SlotLockTable& locks = engine.scheduler().lock_table();
   const bool shares_slot = key.slot == command_.keys[0].slot;
   if (engine.placement().is_changing() || locks.kept(key)) return false;
   if (engine.clustered()) {

@@ -82,17 +82,17 @@ void MergedSamples::will_apply(const object::Change& change) {
   if (!is_part && (!may_have_parts || object::is_flush(change.kind))) [[likely]]
     return;
   const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  if (!cluster.view()->self_coordinates(change.slot)) return;
+  if (!cluster.view()->self_leads(change.slot)) return;
   const auto chunk = is_part ? series::Chunk::named(change.element.substr(1)) : std::nullopt;
   if (is_part && !chunk) return;
   const auto key = object::Key::in_slot(change.slot, change.key, change.db, engine_.hash_seed());
-  // The coordinator also merges its own transactions, and the strict changes that it fetches before
-  // a slot is settled. Those are not concurrent with anything.
+  // The leader also merges its own transactions, and the strict changes that it fetches before a
+  // slot is settled. Those are not concurrent with anything.
   if (change.dot.actor == engine_.store().shape().actor) return;
   if (!cluster.settled().settled(change.slot) && !cluster.may_conflict({&key, 1}, {})) return;
   storage::Entry* const entry = engine_.store().find(key);
   std::optional<SeriesRef> source =
-      series::series_at(engine_.coordinator().keys(), {key, entry, storage::is_visible(entry)});
+      series::series_at(engine_.scheduler().keys(), {key, entry, storage::is_visible(entry)});
   if (!source || source->root().rules.empty()) return;
   series::TimeRange range = chunk ? chunk->span : series::TimeRange();
   if (change.kind == object::ChangeKind::trim) range.to = series::kTimeMax;

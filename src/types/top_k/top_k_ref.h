@@ -7,8 +7,8 @@
 //   'p' array u64, number u32       a piece of the array's cells (sparse_bytes.h)
 //   'w' root's payload, array u64   one byte, which says that the array exists
 //
-// Each node that has coordinated increments has its own array, and an item's count is the sum of
-// its counts in all arrays. So concurrent increments add up. Thread: the shard's.
+// Each node that has made increments as a leader has its own array, and an item's count is the sum
+// of its counts in all arrays. So concurrent increments add up. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

@@ -338,7 +338,7 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOSCORES?@8.0.0",
                 "2.8.0", "O(1) per call at a fixed COUNT, so a full scan of N members takes O(N).",
                 "Returns the next page of a sorted set's contents and a cursor to continue from.",
-                {.tips = kNondeterministicTips, .on_coordinator = true}),
+                {.tips = kNondeterministicTips, .on_leader = true}),
     CommandSpec("zscore", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyRead,
                 &zscore_command, "key member", "1.2.0", "O(1)",
                 "Looks up one member's score, or replies with null if it is missing."),

@@ -8,7 +8,7 @@
 
 #include <map>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/object/dot.h"
 
 namespace quorate::coordinator {
@@ -16,7 +16,7 @@ namespace quorate::coordinator {
 class InSyncList {
  public:
   // REQUIRES: the argument outlives it.
-  explicit InSyncList(ShardCoordinator& coordinator) : coordinator_(coordinator) {}
+  explicit InSyncList(ShardScheduler& scheduler) : scheduler_(scheduler) {}
 
   void remove(const object::NodeId& member);
   // Whether the member's acknowledgement counts. A removed member is put back on the list, and its
@@ -24,7 +24,7 @@ class InSyncList {
   bool admit(const object::NodeId& member);
 
  private:
-  ShardCoordinator& coordinator_;
+  ShardScheduler& scheduler_;
   std::map<object::NodeId, unsigned> syncing_;  // the syncs that each member waits for
 };
 

@@ -38,14 +38,14 @@ class ReceiptClient {
 
   // Reserves numbers for batches to this leader, or returns nothing if its term is unknown. The
   // caller must pass the claim to close() or recover().
-  std::optional<Claim> open(uint64_t group, const object::NodeId& coordinator);
+  std::optional<Claim> open(uint64_t group, const object::NodeId& leader);
   // Like open(), for a blocking command. The claim gets its own sender ID, because an open claim
   // makes the replicas keep all later receipts of its sender.
-  std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& coordinator);
+  std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& leader);
   // Whether open() failed only because the leader's term is not known yet, so that waiting helps.
   bool expects_term(uint64_t group) const;
   // Calls `done` when the leader has responded, or has failed to.
-  void ask_for_term(uint64_t group, const object::NodeId& coordinator,
+  void ask_for_term(uint64_t group, const object::NodeId& leader,
                     std::move_only_function<void()> done);
   // Returns a claim for one number of the reserved range. Both claims must be closed or recovered.
   Claim split(Claim claim, uint64_t offset);
@@ -72,7 +72,7 @@ class ReceiptClient {
   };
 
   // Refreshes `sender.term`, and returns whether it is a term of this leader.
-  bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
+  bool update_term(uint64_t group, const object::NodeId& leader, Sender& sender);
   bool has_majority(uint64_t group) const;
   runtime::Async<void> run_recovery(Claim claim, Recovered done);
   // Returns the healthy voters, beginning with the leader, or none if they cannot elect one.

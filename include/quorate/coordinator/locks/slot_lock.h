@@ -19,7 +19,7 @@
 #include <span>
 #include <vector>
 
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/error.h"
 
@@ -32,10 +32,10 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
 
   // Without `is_atomic` each change is durable by itself, and checkpoints do not wait for the lock.
   // REQUIRES: the names that `keys` point to stay valid until all slots are locked.
-  SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
+  SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
            SlotLockTable::Stay stay = SlotLockTable::Stay::brief, bool is_atomic = true);
   // Locks all slots, and loads no keys.
-  explicit SlotLock(ShardCoordinator& origin);
+  explicit SlotLock(ShardScheduler& origin);
 
   // Calls `taken` on the origin shard once all slots are locked, possibly at once. The lock keeps
   // itself alive until then, so `taken` need not own it. An error means that a key could not be
@@ -47,7 +47,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   bool is_for_writes() const { return writes_; }
   // Calls `work`, which may change locked keys. REQUIRES: called on the thread of `shard`.
   template <class Work>
-  void work_on(ShardCoordinator& shard, Work&& work) {
+  void work_on(ShardScheduler& shard, Work&& work) {
     const auto visit = std::ranges::find(visits_, &shard, &Visit::shard);
     if (all_slots_ || transaction_id_ == 0 || visit == visits_.end()) return work();
     shard.store().log().begin_part(transaction_id_);
@@ -67,7 +67,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
  private:
   // The part of the lock that is on one shard.
   struct Visit {
-    ShardCoordinator* shard = nullptr;
+    ShardScheduler* shard = nullptr;
     std::vector<object::Key> keys;
     std::vector<uint16_t> slots;  // ascending, without duplicates
     size_t acquired = 0, loading = 0;
@@ -77,18 +77,18 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   };
 
   // Locks the slots on the next shard. It runs on the thread of `from`.
-  void visit_next(ShardCoordinator& from);
+  void visit_next(ShardScheduler& from);
   void arrive(Visit& visit);
   void acquire_next(Visit& visit);
   void load_all(Visit& visit);
   void release_elsewhere(bool changed);
   void release(Visit& visit, bool changed);
-  void mark_done(ShardCoordinator& shard);
+  void mark_done(ShardScheduler& shard);
 
-  ShardCoordinator& origin_;
+  ShardScheduler& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
   const bool is_atomic_ = true;
-  // It is 0 in a cluster, where other nodes have the changes, too.
+  // The ID by which recovery undoes the transaction. It is 0 in a cluster, where it must not.
   const uint64_t transaction_id_ =
       is_atomic_ && origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
   bool all_slots_ = false;  // all slots are locked

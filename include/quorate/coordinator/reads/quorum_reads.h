@@ -2,11 +2,11 @@
 // makes sure that the local copy is as new as that of a read quorum (docs/internals/cluster.md, "A
 // request").
 //
-// check() sends the key's digest to R - 1 other replicas, the slot's coordinator first. If a
-// replica differs, both sides merge the other's versions before the check ends (read repair). So
-// any later read, at any node, finds at least what this command saw. If a replica is late or
-// silent, a hedged request goes to the next one (response_times.h). If too few replicas respond,
-// the check fails and the command must not run.
+// check() sends the key's digest to R - 1 other replicas, the slot's leader first. If a replica
+// differs, both sides merge the other's versions before the check ends (read repair). So any later
+// read, at any node, finds at least what this command saw. If a replica is late or silent, a hedged
+// request goes to the next one (response_times.h). If too few replicas respond, the check fails and
+// the command must not run.
 //
 // The response of a replica that is behind (catch_up.h) does not count if another healthy replica
 // can be added. If this node is behind, it reads from all healthy replicas. Thread: the shard's.
@@ -23,7 +23,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/coordinator/replication/replicator.h"
@@ -45,7 +45,7 @@ class QuorumReads {
  public:
   struct Parts {
     cluster::PeerCalls& calls;
-    ShardCoordinator& coordinator;
+    ShardScheduler& scheduler;
     Replicator& replicator;
     const object::ActorTable& actors;
     const CatchUp& catch_up;
@@ -69,7 +69,7 @@ class QuorumReads {
   // Calls `done` when a quorum agrees with the local copy, at once if no other replica is needed.
   // The error begins with NOQUORUM or TRYAGAIN. REQUIRES: this node is a replica of the key, the
   // key is in memory or does not exist, and `key.name` stays valid until then.
-  void check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done);
+  void check(const object::Key& key, unsigned read_quorum, ShardScheduler::Run done);
   // Sends the turn's requests, one batch per replica.
   void end_turn();
   // Whether W is at most 2, so that a value on this node and one other needs no more read repair.
@@ -92,7 +92,7 @@ class QuorumReads {
 
   // Whether this node may lack acknowledged changes, so that its copy must not count.
   bool is_behind(uint16_t slot) const {
-    return parts_.catch_up.behind() || parts_.coordinator.store().damage().is_lost(slot);
+    return parts_.catch_up.behind() || parts_.scheduler.store().damage().is_lost(slot);
   }
   // Returns a digest of the key's local versions. Equal digests mean equal versions, because a dot
   // names one change of one key and hashes the same on every node. A tombstone has a dot, too. The

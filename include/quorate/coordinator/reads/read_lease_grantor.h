@@ -1,4 +1,4 @@
-// ReadLeaseGrantor is the coordinator's side of read leases: it grants them to other replicas, and
+// ReadLeaseGrantor is the leader's side of read leases: it grants them to other replicas, and
 // revokes them (docs/internals/leases.md, "Read leases"). A holder (read_lease_holder.h) serves
 // reads from its own copy, without a quorum.
 //
@@ -39,8 +39,8 @@ struct LeaseResponse;
 // This is the longest that a holder which has stopped can delay writes.
 inline constexpr uint64_t kReadLeaseUs = 400'000;
 
-// The protocol relies on every quorum containing the coordinator or the holder, and on a change
-// being durable once both have it. So it needs W = 2 of at most three replicas, and one ring.
+// The protocol relies on every quorum containing the leader or the holder, and on a change being
+// durable once both have it. So it needs W = 2 of at most three replicas, and one ring.
 inline bool allows_read_leases(const cluster::ClusterView& view) {
   const cluster::Quorum& quorum = view.quorum();
   return view.configured().replicas <= 3 && quorum.write == 2 && quorum.read >= 2 &&

@@ -1,11 +1,11 @@
 // ReadLeaseHolder is the replica's side of read leases (docs/internals/leases.md, "Read leases").
-// A replica that serves reads requests a lease from each coordinator (read_lease_grantor.h), and
+// A replica that serves reads requests a lease from each leader (read_lease_grantor.h), and
 // renews it ten times a second. Under the lease it reads its own copy, without a quorum.
 //
-// Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
+// Invariant: a slot is held only while it equals the leader's copy, apart from pending keys.
 // - A slot is held once all turns before the grant have committed and the version vectors agree.
 // - A key is pending, and not read here, from a change until the leader reports its commit.
-// - A slot is dropped when it changes in any other way, or gets another coordinator.
+// - A slot is dropped when it changes in any other way, or gets another leader.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -29,7 +29,7 @@ struct LeaseResponse;
 
 class ReadLeaseHolder {
  public:
-  // Serves the notices of coordinators from now on.
+  // Serves the notices of leaders from now on.
   explicit ReadLeaseHolder(const ReadLeaseParts& parts);
   ~ReadLeaseHolder();
   ReadLeaseHolder(const ReadLeaseHolder&) = delete;
@@ -47,10 +47,10 @@ class ReadLeaseHolder {
   // arrival of the client's request.
   bool may_read(const object::Key& key, uint64_t now_us);
   // Returns the slots of which the local copy has every committed change, and perhaps pending ones.
-  // Leases are requested from all coordinators. REQUIRES: `now_us` is as for may_read().
+  // Leases are requested from all leaders. REQUIRES: `now_us` is as for may_read().
   object::SlotSet readable_slots(uint64_t now_us);
-  // Whether the slot's coordinator has granted a lease that is still valid, on any of its slots.
-  bool has_lease_from_coordinator(uint16_t slot) const;
+  // Whether the slot's leader has granted a lease that is still valid, on any of its slots.
+  bool has_lease_from_leader(uint16_t slot) const;
 
   // Takes note of the commit that the leader reports with a message of changes.
   void received(const object::NodeId& from, const LeaseStamp& stamp);

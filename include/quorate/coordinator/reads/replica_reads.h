@@ -1,5 +1,5 @@
 // ReplicaReads: connects both sides of read leases to replication. A node grants leases on the
-// slots that it coordinates, and holds leases on the others. Thread: the shard's.
+// slots that it leads, and holds leases on the others. Thread: the shard's.
 #pragma once
 
 #include <memory>
@@ -36,7 +36,7 @@ class ReplicaReads final : public ReadLeaseObserver {
     grants_.end_turn();
     leases_.end_turn();
   }
-  // Must be called whenever a slot changes outside the turns of its coordinator.
+  // Must be called whenever a slot changes outside the turns of its leader.
   void merged(uint16_t slot) {
     grants_.merged(slot);
     leases_.merged(slot);

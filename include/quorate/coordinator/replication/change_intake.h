@@ -33,7 +33,7 @@ class ChangeIntake {
 
   // `on_applied` is called for every applied change, even one that the store had already. REQUIRES:
   // the first two arguments outlive it.
-  ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, OnApplied on_applied);
+  ChangeIntake(ShardScheduler& scheduler, ActorDirectory& directory, OnApplied on_applied);
   ~ChangeIntake();
 
   // From now on, a batch's changes of one slot are applied in one turn, after those of earlier
@@ -59,7 +59,7 @@ class ChangeIntake {
   class Batch;
   struct Flush;
 
-  storage::ShardStore& store() { return coordinator_.store(); }
+  storage::ShardStore& store() { return scheduler_.store(); }
   runtime::Status apply(const ChangeSender& from, const object::Change& change, uint64_t hash,
                         bool all_loaded = false);
   void advance_whole_batches();
@@ -68,7 +68,7 @@ class ChangeIntake {
   void load_for_flush(uint64_t from);
   void flush_loaded(const runtime::Status& status);
 
-  ShardCoordinator& coordinator_;
+  ShardScheduler& scheduler_;
   ActorDirectory& directory_;
   const OnApplied on_applied_;
   Admit admit_;

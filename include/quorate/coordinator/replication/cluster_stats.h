@@ -24,12 +24,12 @@ struct ClusterStats : ElectionStats {
     uint64_t hints = 0;   // keys that this node stores as a stand-in for it
   };
 
-  uint64_t reads = 0, reads_failed = 0;               // keys for which a quorum read was requested
-  uint64_t reads_hedged = 0;                          // keys for which a hedged request was sent
-  uint64_t repaired_here = 0, repaired_there = 0;     // keys that read repair updated
-  LatencyHistogram read_latency, write_latency;       // until R or W replicas responded
-  uint64_t uncertain_writes = 0;                      // turns that timed out
-  uint64_t coordinated_slots = 0, settled_slots = 0;  // only coordinated slots can be settled
+  uint64_t reads = 0, reads_failed = 0;            // keys for which a quorum read was requested
+  uint64_t reads_hedged = 0;                       // keys for which a hedged request was sent
+  uint64_t repaired_here = 0, repaired_there = 0;  // keys that read repair updated
+  LatencyHistogram read_latency, write_latency;    // until R or W replicas responded
+  uint64_t uncertain_writes = 0;                   // turns that timed out
+  uint64_t led_slots = 0, settled_slots = 0;       // Only a leader settles a slot.
   uint64_t read_lease_slots = 0;                // slots that this node may read under a read lease
   uint64_t read_lease_revocations = 0;          // counts granted leases that were revoked
   uint64_t slots_to_take = 0, slots_taken = 0;  // while the node joins

@@ -26,7 +26,7 @@
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/election/in_sync_list.h"
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
@@ -92,7 +92,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   struct Parts {
     runtime::Loop& loop;
     cluster::PeerCalls& calls;
-    ShardCoordinator& coordinator;
+    ShardScheduler& scheduler;
     const object::ActorTable& actors;
     ActorDirectory& directory;
   };
@@ -333,7 +333,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   std::function<void()> on_send_window_open_;
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false
   std::unique_ptr<runtime::Timer> deadline_;
-  InSyncList in_sync_{parts_.coordinator};
+  InSyncList in_sync_{parts_.scheduler};
   Statistics statistics_;
   CommitLatency latency_;
 };

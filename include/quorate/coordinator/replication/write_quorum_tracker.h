@@ -1,6 +1,6 @@
 // WriteQuorumTracker decides when a quorum write is committed, so that it may be acknowledged to
 // the client (docs/internals/cluster.md). No other class makes that decision: Replicator reports
-// the replicas' acknowledgements to it, and ShardCoordinator and CopyWaits only hold back replies
+// the replicas' acknowledgements to it, and ShardScheduler and CopyWaits only hold back replies
 // until it has an outcome. Under appendfsync always, replies also wait for the local fsync.
 //
 // The unit of commit is a turn (Raft's log entry): all changes of one pass of the event loop. A

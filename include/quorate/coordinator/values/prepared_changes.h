@@ -34,7 +34,7 @@
 namespace quorate::coordinator {
 
 // The changes of one slot, encoded as a batch (object/change.h). Slots are kept apart because each
-// may move to another coordinator.
+// may move to another leader.
 //
 //   changes = slots varint, (slot varint, batch sized) …
 struct SlotChanges {

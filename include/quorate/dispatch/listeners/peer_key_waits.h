@@ -1,9 +1,9 @@
-// PeerKeyWaits lets a client block on a key that another node coordinates (see key_waits.h).
+// PeerKeyWaits lets a client block on a key that another node leads (see key_waits.h).
 //
 // The waiting node sends a `wait` request with the key and an ID. When the key has an element for
-// this waiter, the coordinator sends a `filled` request with that ID. If it gets no response, or
-// the ID is no longer known, it wakes its next waiter. A wait expires after a few seconds, and the
-// waiting node then registers again with the key's current coordinator. Thread: the shard's.
+// this waiter, the leader sends a `filled` request with that ID. If it gets no response, or the ID
+// is no longer known, it wakes its next waiter. A wait expires after a few seconds, and the waiting
+// node then registers again with the key's current leader. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -26,11 +26,11 @@ class PeerKeyWaits {
   // Registers the service for other nodes. REQUIRES: `engine` and `calls` outlive this object.
   PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls);
 
-  // In both calls, `key` belongs to this shard's slots and `node` is its coordinator.
+  // In both calls, `key` belongs to this shard's slots and `node` is its leader.
   void wait(const object::NodeId& node, const object::Key& key, storage::ElementType type,
             uint64_t since_ms, Done done, uint64_t needed = 1);
   void wake_next(const object::NodeId& node, const object::Key& key);
-  // Ends the waits at nodes that no longer coordinate their key.
+  // Ends the waits at nodes that no longer lead their key.
   void follow(const cluster::ClusterView& view);
 
  private:

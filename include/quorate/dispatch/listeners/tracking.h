@@ -7,8 +7,8 @@
 // until the client reads it again. The keys that a script reads are not known at dispatch, so they
 // arrive from the feeds too.
 //
-// Cluster clients read only the keys that their node coordinates, so a shard first subscribes only
-// to those slots. It subscribes to all before a client reads another key or runs a script.
+// Cluster clients read only the keys that their node leads, so a shard first subscribes only to
+// those slots. It subscribes to all before a client reads another key or runs a script.
 //
 // Thread: the shard's. Source: Redis 7.2 tracking.c.
 #pragma once

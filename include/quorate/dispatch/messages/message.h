@@ -37,7 +37,7 @@ struct MessageRecord {
   static constexpr uint64_t kEndOfTerm = UINT64_MAX;
   enum class Source : uint8_t {
     no_term,  // The messages belong to no turn, and the other fields are unused.
-    coordinator,
+    scheduler,
     successor,  // A new leader sends the messages of turns that it has adopted.
   };
   Source source = Source::no_term;

@@ -83,7 +83,7 @@ class TurnEffects final : public coordinator::TermObserver {
     bool has_failed = false;                // A turn has timed out, so an election must decide.
 
     MessageRecord record(uint64_t after, uint64_t turn, std::string_view messages = {}) const {
-      constexpr auto kSource = MessageRecord::Source::coordinator;
+      constexpr auto kSource = MessageRecord::Source::scheduler;
       return {kSource, established.group, shard, established.ballot, after, turn, messages};
     }
   };

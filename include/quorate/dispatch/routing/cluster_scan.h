@@ -1,10 +1,10 @@
 // ClusterScan runs one call of SCAN in a cluster.
 //
 // The cursor (scan_cursor.h) is a position in the key space, which is ordered by slot and within a
-// slot by hash. A call goes to the coordinator of the cursor's slot, and scans the run of
-// consecutive slots that this node coordinates. If the run ends before COUNT keys are found, the
-// call continues with the next run, for kRunsMax runs at most. So a reply may have few keys or
-// none, and still have a cursor.
+// slot by hash. A call goes to the leader of the cursor's slot, and scans the run of consecutive
+// slots that this node leads. If the run ends before COUNT keys are found, the call continues with
+// the next run, for kRunsMax runs at most. So a reply may have few keys or none, and still have a
+// cursor.
 //
 // No state is kept between calls, so the next call may go to any node. Redis's guarantee holds: a
 // key that exists during the whole scan is returned, because each slot is scanned to its end, and

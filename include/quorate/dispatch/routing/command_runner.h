@@ -48,7 +48,7 @@ class CommandRunner {
 
   // Runs the command at once and appends its reply to `out`, unless the command calls
   // `make_deferred` to reply later. `client` is null if it belongs to another shard or node.
-  // REQUIRES: the command has no keys, or ShardCoordinator::ready(request.keys).
+  // REQUIRES: the command has no keys, or ShardScheduler::ready(request.keys).
   void run(const Request& request, OutputBuffer& out, ClientState* client,
            std::function<Finish()> make_deferred);
   // Like run(), but also awaits a deferred reply. The arguments must stay valid until then.

@@ -1,4 +1,4 @@
-// These rules say what the reply of a request that has run at its coordinator waits for.
+// These rules say what the reply of a request that has run at its leader waits for.
 //
 // Thread: the shard's.
 #pragma once

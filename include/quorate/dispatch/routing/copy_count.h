@@ -1,5 +1,5 @@
-// count_copies_at() asks the coordinator of some slots how many other replicas have its changes.
-// Thread: the origin's.
+// count_copies_at() asks the leader of some slots how many other replicas have its changes. Thread:
+// the origin's.
 #pragma once
 
 #include <functional>

@@ -1,9 +1,9 @@
 // GatheredRequest runs a command about all keys, such as DBSIZE or FLUSHALL, in a cluster by
-// scatter-gather. Every node runs it for the slots that it coordinates (slot_requests.h), and their
+// scatter-gather. Every node runs it for the slots that it leads (slot_requests.h), and their
 // partial replies are merged (gathered_reply.h; docs/internals/cluster.md).
 //
 // Every slot is covered exactly once. If a node cannot be reached or has lost some of the slots,
-// they are requested again from their current coordinator, until there has been no progress for
+// they are requested again from their current leader, until there has been no progress for
 // timeout_us().
 //
 // A write is refused before it starts if some slot lacks W replicas. It is never sent again to a
@@ -85,9 +85,9 @@ inline bool is_gathered(const CommandSpec& spec) {
 }
 // Whether the request is a read that covers only the keys of this node. That is so with
 // `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every master.
-// The replicas of a single coordinator have the same keys as their master.
+// The replicas of a single leader have the same keys as their master.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
-  return engine.settings().redirects && !engine.cluster().view().has_one_coordinator() &&
+  return engine.settings().redirects && !engine.cluster().view().has_one_leader() &&
          request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&
          request.spec->code != CommandCode::clusterscan;
 }

@@ -2,8 +2,8 @@
 // request, DYN.EXEC, into which EXEC turns them.
 //
 // DYN.EXEC names all keys first, so it is routed like any other command with several keys: to this
-// shard, to several shards, or to the nodes that coordinate the keys. There the watched keys are
-// compared and the commands run in order. Thread: the connection's shard.
+// shard, to several shards, or to the nodes that lead the keys. There the watched keys are compared
+// and the commands run in order. Thread: the connection's shard.
 #pragma once
 
 #include <list>

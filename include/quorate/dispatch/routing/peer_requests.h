@@ -1,5 +1,5 @@
-// PeerRequests runs the batches of commands that other nodes forward to the coordinator of their
-// keys, and returns their replies (docs/internals/cluster.md, "Pipelines").
+// PeerRequests runs the batches of commands that other nodes forward to the leader of their keys,
+// and returns their replies (docs/internals/cluster.md, "Pipelines").
 //
 //   request  = connection varint, sequence varint, previous varint, command … (request_codec.h)
 //   response = ending u8, reply …      reply = the bytes that the client gets, sized

@@ -1,11 +1,11 @@
 // This is the peer service that runs a command about all keys (CommandSpec::gather) for some slots,
-// on the node that coordinates them (docs/internals/cluster.md).
+// on the node that leads them (docs/internals/cluster.md).
 //
 //   request  = the slots (object::SlotSet), the command (request_codec.h)
 //   response = the part: a reply in the form that CommandSpec::gather specifies, or an error
 //
 // The node gathers the part from its own shards, for all of the slots or for none. It responds with
-// -TRYAGAIN unless it coordinates every one of them, so no slot is covered twice or missed even if
+// -TRYAGAIN unless it leads every one of them, so no slot is covered twice or missed even if
 // two nodes have different views of the cluster. It does the same until it has caught up on the
 // slots, so no acknowledged key is missed. If the part is too large for one message, the response
 // is "-SPLIT n", and the sender requests about an n-th of the slots at a time.
@@ -37,10 +37,10 @@ inline constexpr std::string_view kSplit = "-SPLIT ";
 inline constexpr size_t kPartBytesMax = size_t{8} << 20;
 // The delay before a refused or undelivered request is retried.
 inline constexpr uint64_t kSlotRetryUs = 20'000;
-// How long a request waits for a coordinator that is still catching up.
+// How long a request waits for a leader that is still catching up.
 inline constexpr uint64_t kUnsettledTimeoutUs = 30'000'000;
 
-// Returns the error with which a coordinator has responded. REQUIRES: is_error(reply).
+// Returns the error with which a leader has responded. REQUIRES: is_error(reply).
 inline runtime::Error error_of_part(std::string_view reply) {
   runtime::Error error = error_in_text(reason_of(reply));
   if (error.message == coordinator::Admission::kUnsettled) error.code = ErrorCode::unsettled;
@@ -69,8 +69,8 @@ std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEng
 runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 
-// Runs the request for these slots on every shard of this node, whichever node coordinates them.
-// `done` gets the part after the commit of this turn.
+// Runs the request for these slots on every shard of this node, whichever node leads them. `done`
+// gets the part after the commit of this turn.
 void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done);
 

@@ -1,4 +1,4 @@
-// KeyLock locks one key, on whichever shard and node coordinates it, for a series of commands that
+// KeyLock locks one key, on whichever shard and node leads it, for a series of commands that
 // restore or dump the key in pieces.
 //
 // Other clients wait for this key only. Unless the commands are prepared, each takes effect when it

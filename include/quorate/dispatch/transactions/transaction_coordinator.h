@@ -1,7 +1,7 @@
 // TransactionCoordinator runs one distributed transaction in a cluster, with two-phase locking and
 // two-phase commit (docs/internals/distributed-transactions.md). The participants are the shards,
-// of any nodes, that coordinate the slots of the keys. Each request to a participant is called a
-// step (transaction_participant.h).
+// of any nodes, that lead the slots of the keys. Each request to a participant is called a step
+// (transaction_participant.h).
 //
 //   idle ──> locking ──> running ──> committing ──> ended
 //                           ^────────────┘ commit_round()
@@ -9,16 +9,16 @@
 // - lock() first sends lock requests to all participants at once, and none of them waits. After a
 //   conflict it locks them one by one, in an order that is the same on all nodes, which prevents
 //   deadlocks. A participant refuses if a key stays locked for long, or if it is not certain that
-//   it coordinates the slot. Then all locks are released and locking starts again, for five seconds
+//   it leads the slot. Then all locks are released and locking starts again, for five seconds
 //   at most.
 // - run() sends commands to a participant, which also locks any further keys that they name. No
 //   other client sees their changes yet.
 // - end() commits with intents (intent_commit.h), or group by group if the transaction is loose
 //   (loose_commit.h). If a step was refused, it aborts instead.
 //
-// The locks are leases: the coordinator renews them every second, or the participants would release
-// them. The object must outlive its coroutines. Thread: the origin, which is the shard where the
-// transaction began.
+// The locks are leases: the transaction coordinator renews them every second, or the participants
+// would release them. The object must outlive its coroutines. Thread: the origin, which is the
+// shard where the transaction began.
 #pragma once
 
 #include <algorithm>
@@ -67,7 +67,7 @@ class TransactionCoordinator {
   // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
   TransactionCoordinator(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock);
 
-  // Whether all keys are in one group and shard, and have one coordinator.
+  // Whether all keys are in one group and shard, and have one leader.
   bool has_one_participant();
   // Runs the whole transaction in one round trip, instead of the methods below: the participant
   // locks the keys, runs the request and unlocks them. Outcome::refused means that nothing was

@@ -1,12 +1,12 @@
 // TransactionParticipant is this shard's side of distributed transactions in a cluster: it locks
-// keys and runs commands for their coordinators (transaction_coordinator.h).
+// keys and runs commands for transaction coordinators (transaction_coordinator.h).
 //
-// The state of one transaction on this shard is its branch, and each request from its coordinator
-// is a step. A step first locks its keys and then prepares its commands: it runs them, keeps their
-// changes, and rolls them back in the same turn. So nothing is visible before the commit. Then
-// IntentParticipant commits the changes. Those of a loose transaction go to the transaction
-// coordinator, and a commit step brings them back. The keys stay locked until the branch ends.
-// Other keys of the same slots are not locked.
+// The state of one transaction on this shard is its branch, and each request from the transaction
+// coordinator is a step. A step first locks its keys and then prepares its commands: it runs them,
+// keeps their changes, and rolls them back in the same turn. So nothing is visible before the
+// commit. Then IntentParticipant commits the changes. Those of a loose transaction go to the
+// transaction coordinator, and a commit step brings them back. The keys stay locked until the
+// branch ends. Other keys of the same slots are not locked.
 //
 //   step        = transaction id fixed64, flags u8, keys varint, (db varint, name sized)…, then
 //                 remote keys, request … | with kCommit: changes
@@ -16,8 +16,8 @@
 //                 replies, each sized, the changes if the outcome has kPrepared, and the follow-up
 //                 requests for remote keys (remote_keys.h)
 //
-// A step is refused, without any effect, if this node is not certain that it coordinates the slots,
-// or if the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
+// A step is refused, without any effect, if this node is not certain that it leads the slots, or if
+// the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
 //
 // The participant aborts a branch by itself when the node of the transaction coordinator seems to
 // be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. It also
@@ -74,14 +74,14 @@ class TransactionParticipant {
   // End the branch and unlock its keys after the commands have run.
   static constexpr uint8_t kEndBranch = 1;
   // Take the script lock. Scripts that use undeclared keys cannot lock them in order, so they run
-  // one at a time, under a lock that the coordinator of slot 0 keeps. Implies the long wait.
+  // one at a time, under a lock that the leader of slot 0 keeps. Implies the long wait.
   static constexpr uint8_t kTakeScriptLock = 2;
   // Wait much longer than kLockWaitUs for locks, as the holder of the script lock does.
   static constexpr uint8_t kLongWait = 4;
   static constexpr uint8_t kRemoteKeys = 8;
   static constexpr uint8_t kBeginBranch = 16;  // begin the branch; without this flag it must exist
   // With kCommit: one-phase commit. The outcome is still open, and the changes are applied only if
-  // their keys are still locked and coordinated here.
+  // their keys are still locked and led here.
   static constexpr uint8_t kOnePhase = 32;
   // With kPrepare: do not wait for a lock. If kLongWait is set too, wait half as long as a script,
   // so that this step is the victim of a deadlock with one.
@@ -139,9 +139,9 @@ class TransactionParticipant {
   // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
   // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
   void check_branches();
-  // Call this before the node hands slots over to a new coordinator. It returns the slots that must
-  // not be handed over yet: those of loose branches that have prepared changes and have lost a
-  // slot. The new coordinator must find these changes here, unless they are aborted.
+  // Call this before the node hands slots over to a new leader. It returns the slots that must not
+  // be handed over yet: those of loose branches that have prepared changes and have lost a slot.
+  // The new leader must find these changes here, unless they are aborted.
   object::SlotSet before_handover();
   // Whether a branch is writing a large value in pieces.
   bool is_writing_large_value() const;

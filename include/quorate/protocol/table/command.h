@@ -226,8 +226,7 @@ enum class Combine : uint8_t {
 };
 
 // How a cluster combines the replies to a command that works on the whole key space, such as KEYS
-// (scatter-gather). Each node runs the request for the slots that it coordinates
-// (CommandContext::slots).
+// (scatter-gather). Each node runs the request for the slots that it leads (CommandContext::slots).
 enum class Gather : uint8_t {
   none,      // the command concerns only this node
   ok,        // OK if all replies are OK
@@ -279,8 +278,8 @@ struct CommandOptions {
   // The command uses the client's state, so it only runs on the connection's shard.
   bool on_connection_shard = false;
   // Its reply differs between replicas (cursors, the order of fields, usage counts), so in a
-  // cluster only the key's coordinator runs it.
-  bool on_coordinator = false;
+  // cluster only the key's leader runs it.
+  bool on_leader = false;
   // The command has no keys, and every node of a cluster must run it (node_requests.h).
   bool everywhere = false;
 };

@@ -1,6 +1,6 @@
 // ChangeSources collects the changes of one shard number for this node's replication stream. Its
 // sources are the local shard and, for the slots that this node does not store, the shard with the
-// same number on their coordinators (change_feeds.h).
+// same number on their leaders (change_feeds.h).
 //
 // Thread: the shard's.
 #pragma once

@@ -1,9 +1,9 @@
 // FailoverCatchUp completes this node's own copies after another member has failed, because the
 // replication stream is produced from these copies.
 //
-// A write that the failed coordinator has committed may be on one other replica and not here.
-// Quorum reads find it there, so anti-entropy would wait until that member returns. This class
-// pulls the member's slots from their healthy replicas at once. Thread: the shard's.
+// A write that the failed leader has committed may be on one other replica and not here. Quorum
+// reads find it there, so anti-entropy would wait until that member returns. This class pulls the
+// member's slots from their healthy replicas at once. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

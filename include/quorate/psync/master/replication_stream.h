@@ -13,8 +13,8 @@
 //
 // The stream continues for an hour without replicas, so that a replica whose connection broke can
 // resume with a partial resynchronisation. A new stream, with a new replication ID, begins when the
-// node restarts or when slots that it does not store get another coordinator. All replicas then
-// need a full resynchronisation. The stream numbers databases as clients see them after SWAPDB.
+// node restarts or when slots that it does not store get another leader. All replicas then need a
+// full resynchronisation. The stream numbers databases as clients see them after SWAPDB.
 //
 // Tools that replicate the node have two more requests, which get no reply:
 //
@@ -74,8 +74,8 @@ class ReplicationStream {
   ReplicationStreamStats stats() const;
 
  private:
-  // Returns the slots that this node does not store, by coordinator. Returns nothing if one of them
-  // has no coordinator.
+  // Returns the slots that this node does not store, by leader. Returns nothing if one of them has
+  // no leader.
   std::optional<std::vector<RemoteSlots>> remote_slots() const;
   void start();
   void end();

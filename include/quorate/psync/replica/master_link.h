@@ -5,10 +5,10 @@
 //          ^                             └──> full: download the RDB, load it ──┘     │
 //          └────────────────── the link breaks, or a step fails ──────────────────────┘
 //
-// Every node has a MasterLink, but only one is active: that of the coordinator of the key that
-// stores the stream position (stream_applier.h). If that node fails, the next coordinator resumes
-// exactly after the last applied command. No local key is removed until the master's RDB file has
-// arrived completely and can be read.
+// Every node has a MasterLink, but only one is active: that of the leader of the key that stores
+// the stream position (stream_applier.h). If that node fails, the next leader resumes exactly after
+// the last applied command. No local key is removed until the master's RDB file has arrived
+// completely and can be read.
 //
 // Thread: that of shard 0.
 #pragma once

@@ -153,14 +153,13 @@ class ClusterControl : public redis::ClusterAdmin {
   virtual void transferred(unsigned shard, uint64_t ring_digest) = 0;
   // Reports that the node does not respond to a shard; see Gossip::doubt().
   virtual void doubt(const object::NodeId& node) = 0;
-  // Sets a shard's liveness. The node's liveness is that of its worst shard, and other members
-  // coordinate its slots while that is not `alive`. If the node starts as a member of a larger
-  // cluster, its shards are `returning` until they report otherwise.
+  // Sets a shard's liveness. The node's liveness is that of its worst shard, and other members lead
+  // its slots while that is not `alive`. If the node starts as a member of a larger cluster, its
+  // shards are `returning` until they report otherwise.
   virtual void set_liveness(unsigned shard, cluster::Liveness own) = 0;
   // Reports that the first shard has won the election of that round (incumbency.h).
   virtual void elected(uint64_t round) = 0;
-  // Marks this node as impaired, so that others coordinate its slots. REQUIRES: the shards have
-  // stopped.
+  // Marks this node as impaired, so that others lead its slots. REQUIRES: the shards have stopped.
   virtual void step_down() = 0;
 
   // The message may be lost.

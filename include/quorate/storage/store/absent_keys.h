@@ -36,8 +36,7 @@ class AbsentKeys {
   void note_removed(const object::Key& key, object::ActorId author, object::Hlc time);
   // Keys that were removed until now may be unknown to this replica.
   void note_unknown_removals(uint64_t now_ms);
-  // Like that, for the keys of a slot that was emptied just now, by whatever clock its coordinator
-  // has.
+  // Like that, for the keys of a slot that was emptied just now, by whatever clock its leader has.
   void note_flush(uint16_t slot, uint64_t now_ms);
 
   // A reading of one node's clock.
@@ -51,7 +50,7 @@ class AbsentKeys {
   bool may_be_removed_since(const object::Key& key, const Moment& moment) const;
 
  private:
-  // A node whose clock differs by more than this does not coordinate.
+  // A node whose clock differs by more than this does not lead.
   static constexpr uint64_t kSkewMs = 3000;
   static constexpr size_t kRings = 256;
 

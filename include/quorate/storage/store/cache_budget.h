@@ -43,18 +43,18 @@ class CacheBudget {
   explicit CacheBudget(const ShardStore& store);
   CacheBudget(const ShardStore& store, const KeyPool& pool);
 
-  // The thresholds, in ascending order. The node evicts, or asks other coordinators to.
+  // The thresholds, in ascending order. The node evicts, or asks other leaders to.
   bool is_full() const { return charged_ > limit_; }
   // A lone node that has nothing to evict refuses writes.
   bool keys_exceed_limit() const { return keys_ > limit_; }
-  // A node that coordinates none of the keys asks too. Until then it leaves the choice to the
-  // coordinators, which are usually as full and need no message.
+  // A node that leads none of the keys asks too. Until then it leaves the choice to the leaders,
+  // which are usually as full and need no message.
   bool is_overfull() const { return charged_ > limit_ + size_ / 32; }
   // Cold keys are not loaded in the background.
   bool is_too_full_to_warm() const {
     return keys_ > limit_ + size_ / 32 || all_ > size_ + size_ / 16;
   }
-  // The coordinators do not evict enough, so their keys are demoted here.
+  // The leaders do not evict enough, so their keys are demoted here.
   bool keys_overflow() const { return keys_ > limit_ + size_ / 16; }
   // Tombstones are demoted.
   bool overflows() const { return keys_overflow() || all_ > size_ + size_ / 8; }

@@ -108,7 +108,7 @@ class CommitRecords {
   // `generation` is that of this run's journals. REQUIRES: called before the first turn.
   void restore(const CommitRecordRecovery& recovered, uint64_t generation);
   // Whether the keys of this shard may still lack changes of restored records. Such a shard must
-  // not take part in electing a coordinator.
+  // not take part in electing a leader.
   bool recovering() const { return recovering_; }
   void end_recovery() { recovering_ = false; }
 

@@ -32,12 +32,12 @@ struct Ballot {
   friend auto operator<=>(const Ballot&, const Ballot&) = default;
 };
 
-// A term is named by the ballot of its winner. Its encoding has a second ballot, which is unused.
+// A term is named by the ballot of its leader. Its encoding has a second ballot, which is unused.
 void encode_term(const Ballot& term, object::ByteWriter& out);
 Ballot decode_term(object::ByteReader& in);
 
 // A replica's position in the protocol.
-struct Standing {
+struct HardState {
   Ballot promised;    // It accepts nothing under a lower ballot.
   Ballot installed;   // the latest term that it has installed
   Ballot complete;    // It has all changes that were committed before the term of this ballot.
@@ -49,8 +49,8 @@ struct Standing {
   bool is_active = false;
 
   void encode(object::ByteWriter& out) const;
-  static Standing decode(object::ByteReader& in);
-  friend bool operator==(const Standing&, const Standing&) = default;
+  static HardState decode(object::ByteReader& in);
+  friend bool operator==(const HardState&, const HardState&) = default;
 };
 
 void encode_nodes(const std::vector<object::NodeId>& nodes, object::ByteWriter& out);
@@ -77,10 +77,10 @@ class ElectionState {
       : store_(store), group_(std::move(group)) {}
 
   const GroupDefinition& group() const { return group_; }
-  const Standing& standing() const { return standing_; }
-  void save(const Standing& standing);
+  const HardState& hard_state() const { return hard_state_; }
+  void save(const HardState& hard_state);
   bool is_stored() const { return is_stored_; }
-  // Removes the group from the disk, and resets its standing. REQUIRES: the tail is empty.
+  // Removes the group from the disk, and resets its hard state. REQUIRES: the tail is empty.
   void forget();
 
   // The turns are in ascending order.
@@ -106,7 +106,7 @@ class ElectionState {
   ElectionStore& store_;
   const GroupDefinition group_;
   bool is_stored_ = false;
-  Standing standing_;
+  HardState hard_state_;
   std::deque<Turn> tail_;
   uint64_t tail_version_ = 0;
   std::optional<size_t> unjournaled_from_;  // an offset in the keys of the last turn

@@ -63,7 +63,7 @@ class ElectionStore {
   friend class ElectionState;
   enum class Kind : uint8_t {
     definition,
-    standing,
+    hard_state,
     extension,
     retirement,
     removal,
@@ -75,7 +75,7 @@ class ElectionStore {
                             std::string& out);
   void log(Kind kind, uint64_t group, uint64_t turn, std::string_view body);
   void log_definition(const GroupDefinition& group);
-  void log_standing(uint64_t group, const Standing& standing);
+  void log_hard_state(uint64_t group, const HardState& hard_state);
   void log_history();
   std::string saved_name() const;
   bool apply(object::ByteReader& in);

@@ -1,7 +1,7 @@
-// A replica that is full compares all keys that it stores, but only a key's coordinator may evict
-// it. These are the request that the replica then sends, and the coordinator's response.
+// A replica that is full compares all keys that it stores, but only a key's leader may evict it.
+// These are the request that the replica then sends, and the leader's response.
 //
-// The coordinator has a veto, because a replica can learn of a use some seconds late. Thread: the
+// The leader has a veto, because a replica can learn of a use some seconds late. Thread: the
 // shard's. See docs/internals/eviction.md.
 #pragma once
 
@@ -29,17 +29,17 @@ struct EvictionRequest {
 
 // Messages contain the number.
 enum class EvictionOutcome : uint8_t {
-  failed = 0,  // The coordinator has not responded, lacks the key, or may not evict it now.
+  failed = 0,  // The leader has not responded, lacks the key, or may not evict it now.
   evicted = 1,
   vetoed = 2,
 };
 
 struct EvictionResponse {
   EvictionOutcome outcome = EvictionOutcome::failed;
-  KeyUse use = {};  // After a veto, this is what the coordinator knows.
+  KeyUse use = {};  // After a veto, this is what the leader knows.
 };
 
-// Sends requests to coordinators. It ends each in a later turn, with KeyPools::end_request().
+// Sends requests to leaders. It ends each in a later turn, with KeyPools::end_request().
 class EvictionRequester {
  public:
   virtual ~EvictionRequester() = default;

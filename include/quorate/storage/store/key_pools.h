@@ -50,7 +50,7 @@ class KeyPool {
   // The pool's shares and an even part of its limit. The former are null if it is on one shard.
   PoolShares* shares() const;
   uint64_t even_bytes() const;
-  // The keys that other coordinators were asked to evict, and have not responded about.
+  // The keys that other leaders were asked to evict, and have not responded about.
   uint64_t requested_bytes() const;
   // Whether the limit was exceeded at the end of the last turn, and nothing could be evicted.
   bool has_reached_limit() const { return has_reached_limit_; }
@@ -120,8 +120,8 @@ class KeyPools {
     return pool.has_reached_limit() ? ReachedLimit::database : ReachedLimit::none;
   }
 
-  // These three are the steps of an EvictionRequest: on the replica, on the coordinator, and on the
-  // replica again. REQUIRES: the key needs no load on the coordinator.
+  // These three are the steps of an EvictionRequest: on the replica, on the leader, and on the
+  // replica again. REQUIRES: the key needs no load on the leader.
   void begin_request(EvictionRequest request);
   EvictionResponse serve_request(const object::Key& key, EvictionReason reason, KeyUse use) const;
   void end_request(const EvictionRequest& request, const EvictionResponse& response);

@@ -1,7 +1,7 @@
 // MemoryWaiters lets the changes of other nodes wait while dirty keys take half of a shard's memory
 // limit, so that the running checkpoint can make them clean (backpressure). Clients already wait at
-// a third, so a replica that keeps up with its coordinator does not get this far. The changes also
-// wait whenever the compressor of a full cache makes clients wait.
+// a third, so a replica that keeps up with its leader does not get this far. The changes also wait
+// whenever the compressor of a full cache makes clients wait.
 //
 // A wait lasts at most a second, because the checkpoint may itself be waiting for a transaction
 // that needs those changes. Thread: the shard's.

@@ -1,9 +1,9 @@
 // RemovalPolicy says in which slots this node may expire or evict keys.
 //
-// A lone node may do so everywhere. In a cluster only the slot's coordinator does, so that each
+// A lone node may do so everywhere. In a cluster only the slot's leader does, so that each
 // removal is one change, and it expires keys only if it knows their current expiry. On the other
-// replicas an expired key stays, invisible, until the coordinator's removal arrives. A replica
-// that is full asks the coordinator to evict (eviction_request.h). Thread: the shard's.
+// replicas an expired key stays, invisible, until the leader's removal arrives. A replica
+// that is full asks the leader to evict (eviction_request.h). Thread: the shard's.
 #pragma once
 
 #include <cstdint>

@@ -84,7 +84,7 @@ struct StoreStatistics {
   uint64_t expired_fields = 0, expired_fields_active = 0;  // likewise for the fields of hashes
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
   std::vector<uint64_t> evicted_by_database;
-  // The keys that this node has asked their coordinators to evict, and those that were kept.
+  // The keys that this node has asked their leaders to evict, and those that were kept.
   uint64_t eviction_requests = 0, eviction_requests_vetoed = 0;
   // These count the keys that were created since eviction began, and estimate how many of them a
   // cache of twice the size would still have had.

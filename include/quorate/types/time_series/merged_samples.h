@@ -1,9 +1,9 @@
 // MergedSamples computes the buckets of compaction rules again after a merge.
 //
 // Each of two regions, or of two sides of a partition, aggregates only the samples that it has. So
-// the coordinator of a source notes the time range in which it has merged samples, and sends
-// DYN.COMPACT for it. That changes only the buckets whose value is wrong, so both sides may do it.
-// Thread: the shard's.
+// the leader of a source notes the time range in which it has merged samples, and sends DYN.COMPACT
+// for it. That changes only the buckets whose value is wrong, so both sides may do it. Thread: the
+// shard's.
 #pragma once
 
 #include <memory>

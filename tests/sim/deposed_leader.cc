@@ -1,4 +1,4 @@
-#include "sim/deposed_coordinator.h"
+#include "sim/deposed_leader.h"
 
 #include <fmt/format.h>
 #include <vector>
@@ -9,8 +9,8 @@
 namespace quorate::sim {
 namespace {
 
-// Node 0 coordinates.
-void start_with_one_coordinator(SimCluster& cluster) {
+// Node 0 leads.
+void start_with_one_leader(SimCluster& cluster) {
   cluster.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
   cluster.set_weights({3, 2, 1});
   cluster.start();
@@ -41,7 +41,7 @@ std::string check_accounts(SimCluster& cluster) {
 // Node 2 is down meanwhile, so only the keys of node 1 have the committed balances.
 std::string lose_the_source_after(uint64_t seed, uint64_t delay_us) {
   SimCluster cluster(seed, 3, {}, {.delay = {kMs, kMs}});
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   SimWorld& world = cluster.world();
   cluster.crash(2);
   world.run_for(kSecond);
@@ -66,7 +66,7 @@ std::string lose_the_source_after(uint64_t seed, uint64_t delay_us) {
 std::string evict_while_cut_off(uint64_t seed) {
   constexpr int kHashes = 200;
   SimCluster cluster(seed, 3);
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   std::vector<redis::Words> writes, increments, reads;
   for (int i = 0; i < kHashes; ++i) {
     writes.push_back({"HSET", key_of(i), "body", std::string(1000, 'x'), "hits", "100"});
@@ -96,7 +96,7 @@ std::string evict_while_cut_off(uint64_t seed) {
 std::string write_while_the_sync_hangs(uint64_t seed) {
   SimCluster cluster(seed, 3);
   cluster.options().policy = storage::SyncPolicy::always;
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   cluster.node(0).hang_syncs(500 * kMs);
   SimClient client(cluster, 0);
   client.send({{"SET", "lock", "first", "NX"}});
@@ -106,12 +106,12 @@ std::string write_while_the_sync_hangs(uint64_t seed) {
                                                                          : "the write has failed";
 }
 
-std::string hang_the_coordinators_disk(uint64_t seed) {
+std::string hang_the_leaders_disk(uint64_t seed) {
   constexpr uint64_t kHangUs = 8 * kSecond, kLongestWaitUs = 2500 * kMs;
   SimCluster cluster(seed, 3);
   const bool hangs_writes = seed % 2 == 1;
   if (!hangs_writes) cluster.options().policy = storage::SyncPolicy::always;
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   SimWorld& world = cluster.world();
   SimClient client(cluster, 1);
   int count = 0;
@@ -142,7 +142,7 @@ std::string lose_the_source_of_a_tail(uint64_t seed) {
 std::string revoke_while_away(uint64_t seed) {
   constexpr uint64_t kAwayUs = 30 * kSecond;
   SimCluster cluster(seed, 3);
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   SimWorld& world = cluster.world();
   cluster.run(1, {"ACL", "SETUSER", "ann", "on", ">secret", "~*", "+set"});
   const uint64_t returns_us = world.now_us() + kAwayUs;
@@ -166,7 +166,7 @@ std::string revoke_while_away(uint64_t seed) {
 
 std::string write_loosely_beside_a_transfer(uint64_t seed) {
   SimCluster cluster(seed, 3);
-  start_with_one_coordinator(cluster);
+  start_with_one_leader(cluster);
   open_accounts(cluster);
   redis::Words write{"HINCRBY", "ann", "views", "1"};
   if (seed % 2 == 0)
@@ -187,7 +187,7 @@ std::string read_while_cut_off(uint64_t seed) {
   SimCluster cluster(seed, 3);
   cluster.start();
   cluster.run(0, {"SET", "key", "old"});
-  const unsigned deposed = cluster.coordinator_of(0, "key"), other = (deposed + 1) % 3;
+  const unsigned deposed = cluster.leader_of(0, "key"), other = (deposed + 1) % 3;
   cluster.world().run_for(kSecond);
   cluster.run(deposed, {"GET", "key"});
   cluster.part({deposed}, {other, (deposed + 2) % 3});

@@ -1,4 +1,4 @@
-#include "sim/coordinator_loss.h"
+#include "sim/leader_loss.h"
 
 #include <algorithm>
 #include <deque>
@@ -20,7 +20,7 @@ constexpr const char* kCountScript =
 
 }  // namespace
 
-CoordinatorLoss::CoordinatorLoss(uint64_t seed, Options options)
+LeaderLoss::LeaderLoss(uint64_t seed, Options options)
     : random_(runtime::make_seeded_random(seed * 41 + 3)),
       cluster_(seed, options.nodes,
                {options.replicas, options.replicas / 2 + 1, options.replicas / 2 + 1},
@@ -29,15 +29,15 @@ CoordinatorLoss::CoordinatorLoss(uint64_t seed, Options options)
   if (below(2) == 0) cluster_.options().policy = storage::SyncPolicy::always;
 }
 
-std::string CoordinatorLoss::run() {
+std::string LeaderLoss::run() {
   cluster_.start();
   cluster_.world().run_for(3 * kSecond);
   for (unsigned round = 0; round < kLossRounds && violation_.empty(); ++round) run_round();
   return violation_;
 }
 
-void CoordinatorLoss::run_round() {
-  const unsigned victim = cluster_.coordinator_of(0, "key");
+void LeaderLoss::run_round() {
+  const unsigned victim = cluster_.leader_of(0, "key");
   std::vector<unsigned> others;
   for (unsigned node = 0; node < cluster_.size(); ++node) {
     if (node != victim) others.push_back(node);
@@ -62,7 +62,7 @@ void CoordinatorLoss::run_round() {
   run_clients(kLongestWaitUs, false);
 }
 
-void CoordinatorLoss::inject_fault(unsigned victim, const std::vector<unsigned>& others) {
+void LeaderLoss::inject_fault(unsigned victim, const std::vector<unsigned>& others) {
   const uint64_t kind = below(4), duration_us = 500 * kMs + below(2 * kSecond);
   spdlog::info("At {} us: fault {} of node {} for {} us", now_us(), kind, victim, duration_us);
   if (kind == 0) {
@@ -89,7 +89,7 @@ void CoordinatorLoss::inject_fault(unsigned victim, const std::vector<unsigned>&
   cluster_.start(victim);
 }
 
-void CoordinatorLoss::run_clients(uint64_t duration_us, bool may_send) {
+void LeaderLoss::run_clients(uint64_t duration_us, bool may_send) {
   for (const uint64_t end_us = now_us() + duration_us; now_us() < end_us && violation_.empty();) {
     cluster_.world().run_for(kMs);
     for (Client& client : clients_) {
@@ -101,7 +101,7 @@ void CoordinatorLoss::run_clients(uint64_t duration_us, bool may_send) {
 }
 
 // Some clients send again before they have their replies, so several batches are in flight.
-void CoordinatorLoss::send(Client& client, uint64_t first_kind) {
+void LeaderLoss::send(Client& client, uint64_t first_kind) {
   using redis::integer;
   const std::string counter = client.tag + "counter", list = client.tag + "list";
   if (client.expected.empty()) client.sent_us = now_us();
@@ -133,7 +133,7 @@ void CoordinatorLoss::send(Client& client, uint64_t first_kind) {
   client.connection.send(requests);
 }
 
-void CoordinatorLoss::check_replies(Client& client) {
+void LeaderLoss::check_replies(Client& client) {
   if (!client.connection.has_all_replies()) {
     if (now_us() <= client.sent_us + kLongestWaitUs) return;
     violation_ = fmt::format("at {} us: client {} still waits", now_us(), client.tag);
@@ -158,33 +158,33 @@ unsigned node_without_replica(SimCluster& cluster, std::string_view key) {
   }
 }
 
-// Returns nothing if the coordinator has not reconnected in time to be elected again.
+// Returns nothing if the leader has not reconnected in time to be elected again.
 std::optional<std::string> try_to_delay_a_batch(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
   cluster.set_up({.coordinators = cluster::Coordinators::single});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
-  const unsigned coordinator = cluster.coordinator_of(0, "key");
-  const unsigned voter = (coordinator + 1) % 3, sender = (coordinator + 2) % 3;
-  const auto term = [&] { return cluster.node(coordinator).shards()[0].cluster->stats().term; };
+  const unsigned leader = cluster.leader_of(0, "key");
+  const unsigned voter = (leader + 1) % 3, sender = (leader + 2) % 3;
+  const auto term = [&] { return cluster.node(leader).shards()[0].cluster->stats().term; };
   const uint64_t first_term = term();
   // A write that times out ends the term.
-  cluster.block(coordinator, voter);
-  cluster.block(coordinator, sender);
-  SimClient(cluster, coordinator).send({{"SET", "key", "value"}});
+  cluster.block(leader, voter);
+  cluster.block(leader, sender);
+  SimClient(cluster, leader).send({{"SET", "key", "value"}});
   cluster.world().run_for(2100 * kMs);
-  cluster.block(sender, coordinator);
+  cluster.block(sender, leader);
   cluster.block(sender, voter);
   SimClient client(cluster, sender);
   client.send({{"INCR", "counter"}});
-  cluster.unblock(coordinator, voter);
+  cluster.unblock(leader, voter);
   cluster.world().run_for(2 * kSecond);
   if (term() == first_term) return std::nullopt;
-  cluster.unblock(sender, coordinator);
+  cluster.unblock(sender, leader);
   cluster.world().run_for(600 * kMs);
-  cluster.cut(sender, coordinator);
+  cluster.cut(sender, leader);
   cluster.unblock(sender, voter);
-  cluster.unblock(coordinator, sender);
+  cluster.unblock(leader, sender);
   const SimClient::Replies replies = client.replies();
   if (replies == SimClient::Replies{redis::integer(1)}) return "";
   return fmt::format("INCR returns {}", fmt::join(replies, ""));
@@ -202,18 +202,18 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed) {
   return "the coordinator was not elected again";
 }
 
-std::string lose_the_first_response_of_a_coordinator(uint64_t seed) {
+std::string lose_the_first_response_of_a_leader(uint64_t seed) {
   SimCluster cluster(seed, 5, {}, {.delay = {100, 500}});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
   const unsigned sender = node_without_replica(cluster, "counter");
-  const unsigned coordinator = cluster.coordinator_of(sender, "counter");
-  cluster.block(coordinator, sender);
+  const unsigned leader = cluster.leader_of(sender, "counter");
+  cluster.block(leader, sender);
   SimClient client(cluster, sender);
   client.send({{"INCR", "counter"}});
   cluster.world().run_for(50 * kMs);
-  cluster.cut(sender, coordinator);
-  cluster.unblock(coordinator, sender);
+  cluster.cut(sender, leader);
+  cluster.unblock(leader, sender);
   return client.replies().at(0);
 }
 
@@ -222,30 +222,30 @@ std::string read_behind_a_write_that_times_out(uint64_t seed) {
   cluster.start();
   cluster.world().run_for(3 * kSecond);
   const unsigned sender = node_without_replica(cluster, "list");
-  const unsigned coordinator = cluster.coordinator_of(sender, "list");
-  cluster.run(coordinator, {"RPUSH", "list", "first"});
-  cluster.run(coordinator, {"LINDEX", "list", "0"});  // The coordinator takes its lease.
+  const unsigned leader = cluster.leader_of(sender, "list");
+  cluster.run(leader, {"RPUSH", "list", "first"});
+  cluster.run(leader, {"LINDEX", "list", "0"});  // The leader takes its lease.
   std::vector<unsigned> others;
   for (unsigned node = 0; node < cluster.size(); ++node) {
-    if (node != sender && node != coordinator) others.push_back(node);
+    if (node != sender && node != leader) others.push_back(node);
   }
-  for (const unsigned other : others) cluster.block(coordinator, other);
-  SimClient(cluster, coordinator).send({{"RPUSH", "list", "second"}});
+  for (const unsigned other : others) cluster.block(leader, other);
+  SimClient(cluster, leader).send({{"RPUSH", "list", "second"}});
   cluster.world().run_for(5 * kMs);
   SimClient reader(cluster, sender);
   reader.send({{"LINDEX", "list", "0"}});
   cluster.world().run_for(2100 * kMs);
-  for (const unsigned other : others) cluster.unblock(coordinator, other);
+  for (const unsigned other : others) cluster.unblock(leader, other);
   return reader.replies().at(0);
 }
 
-std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
+std::string list_keys_at_a_deposed_leader(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
   cluster.set_up(
       {.membership = MembershipKind::gossip, .coordinators = cluster::Coordinators::single});
   cluster.start();
   cluster.world().run_for(4 * kSecond);
-  const unsigned deposed = cluster.coordinator_of(0, "key"), other = (deposed + 1) % 3;
+  const unsigned deposed = cluster.leader_of(0, "key"), other = (deposed + 1) % 3;
   cluster.run(deposed, {"FT.CREATE", "index", "SCHEMA", "field", "TAG"});
   cluster.world().run_for(kSecond);
   cluster.part({deposed}, {other, (deposed + 2) % 3});
@@ -275,11 +275,11 @@ std::string read_across_a_failover(uint64_t seed) {
   cluster.set_up({.membership = MembershipKind::gossip});
   cluster.start();
   cluster.world().run_for(4 * kSecond);
-  // The coordinator of slot 0 has the script lock.
-  const unsigned deposed = cluster.coordinator_of(0, ""), other = (deposed + 1) % 3;
+  // The leader of slot 0 has the script lock.
+  const unsigned deposed = cluster.leader_of(0, ""), other = (deposed + 1) % 3;
   const auto key_at = [&](unsigned node) {
     int number = 0;
-    while (cluster.coordinator_of(0, key_of(number)) != node) ++number;
+    while (cluster.leader_of(0, key_of(number)) != node) ++number;
     return key_of(number);
   };
   const std::string first = key_at(deposed), second = key_at(other);

@@ -1,6 +1,6 @@
-// ShardCoordinator: commands over several keys and shards are atomic, in order, and end; one-key
+// ShardScheduler: commands over several keys and shards are atomic, in order, and end; one-key
 // commands wait for cold keys and held slots without overtaking each other.
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 
 #include <algorithm>
 #include <gmock/gmock.h>
@@ -18,22 +18,22 @@ namespace {
 
 using testing::ElementsAre;
 
-class ShardCoordinatorTest : public testing::Test {
+class ShardSchedulerTest : public testing::Test {
  protected:
   void make(ShardRigOptions options) { rig_ = std::make_unique<ShardRig>(options); }
-  ShardCoordinator& coordinator(unsigned shard) { return *rig_->shards[shard].coordinator; }
+  ShardScheduler& scheduler(unsigned shard) { return *rig_->shards[shard].scheduler; }
   void in_turn(unsigned shard, runtime::Task task) {
     rig_->shards[shard].loop->post(std::move(task));
   }
   // Sets a key on its own shard.
   void put(std::string_view name, std::string_view value, uint64_t expiry_ms = 0) {
-    KeySpace& keys = coordinator(rig_->shard_of(name)).keys();
+    KeySpace& keys = scheduler(rig_->shard_of(name)).keys();
     KeyRef ref = keys.open(rig_->key(name));
     keys.put(ref, value, expiry_ms);
   }
   // What the key's own shard has; "(none)" if it is absent. REQUIRES: it is resident.
   std::string get(std::string_view name) {
-    KeySpace& keys = coordinator(rig_->shard_of(name)).keys();
+    KeySpace& keys = scheduler(rig_->shard_of(name)).keys();
     const KeyRef ref = keys.open(rig_->key(name));
     std::string scratch;
     return ref.exists ? std::string(keys.text(ref, scratch)) : "(none)";
@@ -49,7 +49,7 @@ class ShardCoordinatorTest : public testing::Test {
   void start(unsigned home, const std::vector<std::string>& names, bool writes, Work work,
              std::function<void(const runtime::Status&)> finished) {
     const std::vector<object::Key> keys = keys_of(names);
-    const auto holder = std::make_shared<SlotLock>(coordinator(home), keys);
+    const auto holder = std::make_shared<SlotLock>(scheduler(home), keys);
     holder->take(writes,
                  [this, home, names, work = std::move(work), finished = std::move(finished)](
                      const runtime::Status& status, const std::shared_ptr<SlotLock>& hold) {
@@ -58,9 +58,9 @@ class ShardCoordinatorTest : public testing::Test {
                      in_turn(shard, [=, this] {
                        for (const std::string& name : names) {
                          if (status && rig_->shard_of(name) == shard)
-                           work(name, coordinator(shard).keys());
+                           work(name, scheduler(shard).keys());
                        }
-                       coordinator(shard).after_turn(*rig_->shards[home].loop, [=] {
+                       scheduler(shard).after_turn(*rig_->shards[home].loop, [=] {
                          if (--*missing != 0) return;
                          hold->end();
                          finished(status);
@@ -82,7 +82,7 @@ class ShardCoordinatorTest : public testing::Test {
   void expect_all_gates_idle() {
     EXPECT_TRUE(rig_->run_until([&] {
       return std::ranges::all_of(rig_->shards, [](const ShardRig::Shard& shard) {
-        return shard.coordinator->lock_table().idle();
+        return shard.scheduler->lock_table().idle();
       });
     }));
   }
@@ -91,26 +91,26 @@ class ShardCoordinatorTest : public testing::Test {
   std::unique_ptr<ShardRig> rig_;
 };
 
-TEST_F(ShardCoordinatorTest, ResidentKeysOfThisShardAreReady) {
+TEST_F(ShardSchedulerTest, ResidentKeysOfThisShardAreReady) {
   make({.shards = 2});
   const std::vector<std::string> names = {rig_->name_on(0, 0), rig_->name_on(0, 1)};
-  EXPECT_TRUE(coordinator(0).ready(keys_of(names)));
-  EXPECT_FALSE(coordinator(1).ready(keys_of(names)));
-  EXPECT_FALSE(coordinator(0).ready(keys_of({names[0], rig_->name_on(1)})));
+  EXPECT_TRUE(scheduler(0).ready(keys_of(names)));
+  EXPECT_FALSE(scheduler(1).ready(keys_of(names)));
+  EXPECT_FALSE(scheduler(0).ready(keys_of({names[0], rig_->name_on(1)})));
 }
 
-TEST_F(ShardCoordinatorTest, ColdKeysAreNotReadyUntilLoaded) {
+TEST_F(ShardSchedulerTest, ColdKeysAreNotReadyUntilLoaded) {
   make({});
   put("k", "v");
   rig_->checkpoint();
   rig_->stop();
   rig_->start();
   const object::Key key = rig_->key("k");
-  EXPECT_FALSE(coordinator(0).ready(keys_of({"k"})));
-  EXPECT_TRUE(coordinator(0).ready(keys_of({"elsewhere"}))) << "nothing is cold in that slot";
+  EXPECT_FALSE(scheduler(0).ready(keys_of({"k"})));
+  EXPECT_TRUE(scheduler(0).ready(keys_of({"elsewhere"}))) << "nothing is cold in that slot";
   std::string seen;
   in_turn(0, [&] {
-    coordinator(0).when_ready(key, [&](runtime::Status status) {
+    scheduler(0).when_ready(key, [&](runtime::Status status) {
       ASSERT_TRUE(status);
       seen = get("k");
     });
@@ -118,11 +118,11 @@ TEST_F(ShardCoordinatorTest, ColdKeysAreNotReadyUntilLoaded) {
   });
   ASSERT_TRUE(rig_->run_until([&] { return !seen.empty(); }));
   EXPECT_EQ(seen, "v");
-  EXPECT_TRUE(coordinator(0).ready(keys_of({"k"})));
-  EXPECT_TRUE(coordinator(0).lock_table().idle());
+  EXPECT_TRUE(scheduler(0).ready(keys_of({"k"})));
+  EXPECT_TRUE(scheduler(0).lock_table().idle());
 }
 
-TEST_F(ShardCoordinatorTest, CommandsOnAColdKeyRunInTheirOrder) {
+TEST_F(ShardSchedulerTest, CommandsOnAColdKeyRunInTheirOrder) {
   make({});
   put("k", "v");
   rig_->checkpoint();
@@ -131,17 +131,17 @@ TEST_F(ShardCoordinatorTest, CommandsOnAColdKeyRunInTheirOrder) {
   std::vector<int> order;
   in_turn(0, [&] {
     for (int i = 0; i < 3; ++i) {
-      coordinator(0).when_ready(rig_->key("k"), [&, i](runtime::Status) { order.push_back(i); });
+      scheduler(0).when_ready(rig_->key("k"), [&, i](runtime::Status) { order.push_back(i); });
     }
   });
   in_turn(0, [&] {
-    coordinator(0).when_ready(rig_->key("k"), [&](runtime::Status) { order.push_back(3); });
+    scheduler(0).when_ready(rig_->key("k"), [&](runtime::Status) { order.push_back(3); });
   });
   ASSERT_TRUE(rig_->run_until([&] { return order.size() == 4; }));
   EXPECT_THAT(order, ElementsAre(0, 1, 2, 3));
 }
 
-TEST_F(ShardCoordinatorTest, AnOperationHasTheKeysOfEveryShard) {
+TEST_F(ShardSchedulerTest, AnOperationHasTheKeysOfEveryShard) {
   make({.shards = 4});
   std::vector<std::string> names;
   for (unsigned shard = 0; shard < 4; ++shard) {
@@ -160,7 +160,7 @@ TEST_F(ShardCoordinatorTest, AnOperationHasTheKeysOfEveryShard) {
   expect_all_gates_idle();
 }
 
-TEST_F(ShardCoordinatorTest, KeysThatAreNamedTwiceAreHeldOnce) {
+TEST_F(ShardSchedulerTest, KeysThatAreNamedTwiceAreHeldOnce) {
   make({.shards = 2});
   const std::string near = rig_->name_on(0);
   const std::string far = rig_->name_on(1);
@@ -171,7 +171,7 @@ TEST_F(ShardCoordinatorTest, KeysThatAreNamedTwiceAreHeldOnce) {
   expect_all_gates_idle();
 }
 
-TEST_F(ShardCoordinatorTest, ColdKeysOfEveryShardAreLoadedFirst) {
+TEST_F(ShardSchedulerTest, ColdKeysOfEveryShardAreLoadedFirst) {
   make({.shards = 3});
   std::vector<std::string> names;
   for (unsigned i = 0; i < 9; ++i) {
@@ -190,7 +190,7 @@ TEST_F(ShardCoordinatorTest, ColdKeysOfEveryShardAreLoadedFirst) {
   expect_all_gates_idle();
 }
 
-TEST_F(ShardCoordinatorTest, WhatComesLaterWaitsForTheHolder) {
+TEST_F(ShardSchedulerTest, WhatComesLaterWaitsForTheHolder) {
   make({.shards = 2});
   const std::string near = rig_->name_on(0);
   const std::string far = rig_->name_on(1);
@@ -205,9 +205,9 @@ TEST_F(ShardCoordinatorTest, WhatComesLaterWaitsForTheHolder) {
           order.emplace_back("holder");
         },
         [&](const runtime::Status&) { finished = true; });
-    EXPECT_FALSE(coordinator(0).ready(keys_of({near})));
-    coordinator(0).when_ready(rig_->key(near),
-                              [&](runtime::Status) { order.push_back("after: " + get(near)); });
+    EXPECT_FALSE(scheduler(0).ready(keys_of({near})));
+    scheduler(0).when_ready(rig_->key(near),
+                            [&](runtime::Status) { order.push_back("after: " + get(near)); });
   });
   ASSERT_TRUE(rig_->run_until([&] { return finished && order.size() == 3; }));
   EXPECT_EQ(order.front(), "holder");
@@ -215,7 +215,7 @@ TEST_F(ShardCoordinatorTest, WhatComesLaterWaitsForTheHolder) {
   expect_all_gates_idle();
 }
 
-TEST_F(ShardCoordinatorTest, NobodySeesHalfOfAnOperation) {
+TEST_F(ShardSchedulerTest, NobodySeesHalfOfAnOperation) {
   make({.shards = 2, .seed = 7});
   const std::vector<std::string> names = {rig_->name_on(0), rig_->name_on(1)};
   for (const std::string& name : names) put(name, "0");
@@ -248,7 +248,7 @@ TEST_F(ShardCoordinatorTest, NobodySeesHalfOfAnOperation) {
 }
 
 // Money moves between random accounts from every shard at once: nothing is lost, everything ends.
-TEST_F(ShardCoordinatorTest, ManyRandomOperationsNeverDeadlock) {
+TEST_F(ShardSchedulerTest, ManyRandomOperationsNeverDeadlock) {
   constexpr int kAccounts = 24;
   constexpr int kTransfers = 3000;
   for (const unsigned shards : {2u, 3u, 4u}) {
@@ -291,7 +291,7 @@ TEST_F(ShardCoordinatorTest, ManyRandomOperationsNeverDeadlock) {
   }
 }
 
-TEST_F(ShardCoordinatorTest, OperationsOfOneShardOnTheSameKeysKeepTheirOrder) {
+TEST_F(ShardSchedulerTest, OperationsOfOneShardOnTheSameKeysKeepTheirOrder) {
   make({.shards = 2});
   const std::string far = rig_->name_on(1);
   std::vector<int> order;
@@ -309,7 +309,7 @@ TEST_F(ShardCoordinatorTest, OperationsOfOneShardOnTheSameKeysKeepTheirOrder) {
   EXPECT_THAT(order, ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8, 9));
 }
 
-TEST_F(ShardCoordinatorTest, AShardThatRefusesWritesRefusesTheWholeOperation) {
+TEST_F(ShardSchedulerTest, AShardThatRefusesWritesRefusesTheWholeOperation) {
   make({.shards = 2});
   const std::string near = rig_->name_on(0);
   const std::string far = rig_->name_on(1);
@@ -319,7 +319,7 @@ TEST_F(ShardCoordinatorTest, AShardThatRefusesWritesRefusesTheWholeOperation) {
   ASSERT_TRUE(rig_->run_until([&] {
     put(far, std::string(100'000, 'x'));
     rig_->world.run_for(100'000);
-    return !coordinator(1).store().write_refusal().empty();
+    return !scheduler(1).store().write_refusal().empty();
   }));
   int visits = 0;
   const auto count = [&](const std::string&, KeySpace&) { ++visits; };
@@ -328,33 +328,33 @@ TEST_F(ShardCoordinatorTest, AShardThatRefusesWritesRefusesTheWholeOperation) {
   EXPECT_TRUE(run(0, {near, far}, false, count)) << "reads go on";
   EXPECT_EQ(visits, 2);
   rig_->files.heal();
-  ASSERT_TRUE(rig_->run_until([&] { return coordinator(1).store().write_refusal().empty(); }));
+  ASSERT_TRUE(rig_->run_until([&] { return scheduler(1).store().write_refusal().empty(); }));
   EXPECT_TRUE(run(0, {near, far}, true, count));
   EXPECT_EQ(visits, 4);
   expect_all_gates_idle();
 }
 
-TEST_F(ShardCoordinatorTest, UnderAlwaysNothingLeavesBeforeItIsSynced) {
+TEST_F(ShardSchedulerTest, UnderAlwaysNothingLeavesBeforeItIsSynced) {
   make({.shards = 2, .policy = storage::SyncPolicy::always});
   bool released = false;
   in_turn(0, [&] {
     put(rig_->name_on(0), "v");
-    const uint64_t position = coordinator(0).store().journal().end_position();
-    coordinator(0).after_turn(*rig_->shards[1].loop, [&, position] {
+    const uint64_t position = scheduler(0).store().journal().end_position();
+    scheduler(0).after_turn(*rig_->shards[1].loop, [&, position] {
       released = true;
-      EXPECT_GE(coordinator(0).store().journal().synced_position(), position);
+      EXPECT_GE(scheduler(0).store().journal().synced_position(), position);
     });
   });
   ASSERT_TRUE(rig_->run_until([&] { return released; }));
 }
 
-TEST_F(ShardCoordinatorTest, WhatLeavesAShardLeavesInOrder) {
+TEST_F(ShardSchedulerTest, WhatLeavesAShardLeavesInOrder) {
   make({.shards = 2});
   std::vector<int> order;
   in_turn(0, [&] {
     for (int i = 0; i < 3; ++i) {
       put(rig_->name_on(0), std::to_string(i));
-      coordinator(0).after_turn(*rig_->shards[1].loop, [&, i] { order.push_back(i); });
+      scheduler(0).after_turn(*rig_->shards[1].loop, [&, i] { order.push_back(i); });
     }
     EXPECT_TRUE(order.empty());
   });

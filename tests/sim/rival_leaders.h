@@ -1,6 +1,5 @@
-// Two nodes that do not see each other, but both see a third one, take themselves for the
-// coordinator of the same keys. Both are asked to SET ... NX a key at once, one key after the
-// other.
+// Two nodes that do not see each other, but both see a third one, take themselves for the leader of
+// the same keys. Both are asked to SET ... NX a key at once, one key after the other.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +12,7 @@ struct RivalChanges {
   unsigned by_both = 0;  // OK from both, which must never be
 };
 
-// Through whom the one is asked that the third one takes for the coordinator.
+// Through whom the one is asked that the third one takes for the leader.
 enum class RivalAskedBy : uint8_t { itself, the_third };
 
 RivalChanges let_rivals_change(uint64_t seed, RivalAskedBy by = RivalAskedBy::itself);

@@ -1,4 +1,4 @@
-// ShardCoordinator schedules the commands of one shard, on a lone node as well as in a cluster. It
+// ShardScheduler schedules the commands of one shard, on a lone node as well as in a cluster. It
 // delays a command until its keys are available, and its reply until its changes are durable.
 //
 // A command runs at once if its keys belong to this shard, are in memory and are not locked;
@@ -45,22 +45,21 @@ class WriteBarrier {
   virtual uint64_t pending_in(ReplicaSets set) const = 0;
 };
 
-class ShardCoordinator {
+class ShardScheduler {
  public:
   using Run = std::move_only_function<void(runtime::Status)>;
 
-  ShardCoordinator(runtime::Loop& loop, storage::ShardStore& store,
-                   const object::ActorTable& actors);
+  ShardScheduler(runtime::Loop& loop, storage::ShardStore& store, const object::ActorTable& actors);
 
   // Sets all shards of the process, in order and including this one. Call it before the first
   // command.
-  void connect(std::vector<ShardCoordinator*> shards) { shards_ = std::move(shards); }
+  void connect(std::vector<ShardScheduler*> shards) { shards_ = std::move(shards); }
 
   runtime::Loop& loop() { return loop_; }
   storage::ShardStore& store() { return store_; }
   KeySpace& keys() { return keys_; }
   SlotLockTable& lock_table() { return lock_table_; }
-  const std::vector<ShardCoordinator*>& shards() const { return shards_; }
+  const std::vector<ShardScheduler*>& shards() const { return shards_; }
   unsigned shard_of(uint16_t slot) const {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
@@ -146,7 +145,7 @@ class ShardCoordinator {
   storage::ShardStore& store_;
   KeySpace keys_;
   SlotLockTable lock_table_;
-  std::vector<ShardCoordinator*> shards_;
+  std::vector<ShardScheduler*> shards_;
   std::deque<DeferredReply> deferred_replies_;
   std::array<std::list<SetWaiter>, kReplicaSetBits> set_waiters_;
   ReplicaSets awaited_sets_ = 0;  // the replica sets whose queues are not empty

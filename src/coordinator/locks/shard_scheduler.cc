@@ -1,12 +1,12 @@
-#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_scheduler.h"
 
 #include <bit>
 #include <utility>
 
 namespace quorate::coordinator {
 
-ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& store,
-                                   const object::ActorTable& actors)
+ShardScheduler::ShardScheduler(runtime::Loop& loop, storage::ShardStore& store,
+                               const object::ActorTable& actors)
     : loop_(loop), store_(store), keys_(store, actors) {
   store.pins().set_run_locked([this](uint16_t slot, runtime::Task task) {
     lock_table_.arrive([this, slot, task = std::move(task)]() mutable {
@@ -19,7 +19,7 @@ ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& sto
   });
 }
 
-bool ShardCoordinator::ready_slowly(std::span<const object::Key> keys) const {
+bool ShardScheduler::ready_slowly(std::span<const object::Key> keys) const {
   for (const object::Key& key : keys) {
     if (!store_.shape().owns(key.slot) || lock_table_.closed(key)) return false;
     if (store_.needs_load(key)) return false;
@@ -27,13 +27,13 @@ bool ShardCoordinator::ready_slowly(std::span<const object::Key> keys) const {
   return true;
 }
 
-void ShardCoordinator::when_ready(const object::Key& key, Run run) {
+void ShardScheduler::when_ready(const object::Key& key, Run run) {
   if (!lock_table_.closed(key)) return admitted(key, std::move(run));
   lock_table_.wait(key,
                    [this, key, run = std::move(run)]() mutable { admitted(key, std::move(run)); });
 }
 
-void ShardCoordinator::admitted(const object::Key& key, Run run) {
+void ShardScheduler::admitted(const object::Key& key, Run run) {
   if (!store_.needs_load(key)) return run({});
   lock_table_.enter(key.slot);
   store_.load(key, [this, slot = key.slot, run = std::move(run)](runtime::Status status) mutable {
@@ -42,24 +42,24 @@ void ShardCoordinator::admitted(const object::Key& key, Run run) {
   });
 }
 
-void ShardCoordinator::after_turn(runtime::Executor& receiver, runtime::Task task) {
+void ShardScheduler::after_turn(runtime::Executor& receiver, runtime::Task task) {
   deferred_replies_.push_back({store_.journal().end_position(), &receiver, std::move(task)});
 }
 
-void ShardCoordinator::after_turn_in(ReplicaSets sets, runtime::Task task) {
+void ShardScheduler::after_turn_in(ReplicaSets sets, runtime::Task task) {
   if (sets == kAllReplicaSets || runtime::mutant(runtime::Mutant::reply_before_quorum)) {
     return after_turn(loop_, std::move(task));
   }
   queue({store_.journal().end_position(), sets, std::move(task)});
 }
 
-void ShardCoordinator::queue(SetWaiter waiter) {
+void ShardScheduler::queue(SetWaiter waiter) {
   const auto bit = static_cast<unsigned>(std::countr_zero(waiter.sets));
   set_waiters_.at(bit).push_back(std::move(waiter));
   awaited_sets_ |= ReplicaSets{1} << bit;
 }
 
-void ShardCoordinator::release_set_waiters(unsigned bit) {
+void ShardScheduler::release_set_waiters(unsigned bit) {
   const ReplicaSets set = ReplicaSets{1} << bit;
   const uint64_t position = std::min(journaled(), barrier_->pending_in(set));
   std::list<SetWaiter>& waiters = set_waiters_[bit];
@@ -75,11 +75,11 @@ void ShardCoordinator::release_set_waiters(unsigned bit) {
   if (waiters.empty()) awaited_sets_ &= ~set;
 }
 
-void ShardCoordinator::after_journal(runtime::Task task) {
+void ShardScheduler::after_journal(runtime::Task task) {
   journal_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
 }
 
-void ShardCoordinator::when_synced(runtime::Task task) {
+void ShardScheduler::when_synced(runtime::Task task) {
   sync_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
   after_journal([this] {
     store_.journal().request_sync();
@@ -87,7 +87,7 @@ void ShardCoordinator::when_synced(runtime::Task task) {
   });
 }
 
-runtime::Status ShardCoordinator::end_turn() {
+runtime::Status ShardScheduler::end_turn() {
   const storage::Journal& journal = store_.journal();
   disk_waits_.write.begin(++turns_, journal.end_position() - journal.written_position());
   runtime::Status status = store_.end_turn();
@@ -102,7 +102,7 @@ runtime::Status ShardCoordinator::end_turn() {
 
 // Publishes the fsync that replies wait for, so that a hanging disk is detected. Calling this once
 // per turn is enough, because the end of an fsync causes a turn.
-void ShardCoordinator::note_awaited_sync() {
+void ShardScheduler::note_awaited_sync() {
   if (!syncs_always_ && sync_waiters_.empty()) return disk_waits_.sync.end();
   const storage::Journal& journal = store_.journal();
   const uint64_t synced = journal.synced_position();
@@ -112,7 +112,7 @@ void ShardCoordinator::note_awaited_sync() {
   }
 }
 
-void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
+void ShardScheduler::release(Waiters& waiters, uint64_t position) {
   while (!waiters.empty() && waiters.front().first <= position) {
     runtime::Task task = std::move(waiters.front().second);
     waiters.pop_front();
@@ -120,7 +120,7 @@ void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
   }
 }
 
-void ShardCoordinator::release_waiters() {
+void ShardScheduler::release_waiters() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
   for (unsigned bit = 0; bit < kReplicaSetBits && awaited_sets_ >> bit != 0; ++bit) {

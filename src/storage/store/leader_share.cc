@@ -1,4 +1,4 @@
-#include "storage/store/coordinator_share.h"
+#include "storage/store/leader_share.h"
 
 namespace quorate::storage {
 namespace {
@@ -9,7 +9,7 @@ constexpr uint64_t kEntriesPerShareChange = 16;
 
 }  // namespace
 
-double CoordinatorShare::key_fraction() {
+double LeaderShare::key_fraction() {
   if (!store_.core().keeps_tombstones()) return 1;
   const uint64_t now_us = store_.core().loop().clock().monotonic_us();
   const uint64_t changes = store_.log().changes() - changes_;
@@ -22,7 +22,7 @@ double CoordinatorShare::key_fraction() {
   return key_fraction_;
 }
 
-double CoordinatorShare::count() const {
+double LeaderShare::count() const {
   const StoreShape& shape = store_.shape();
   uint64_t keys = 0, own_keys = 0;
   const auto add = [&](uint16_t slot, uint64_t live) {

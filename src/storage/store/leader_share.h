@@ -1,5 +1,5 @@
-// CoordinatorShare measures the fraction of a pool's keys, in memory and on disk, that this node
-// coordinates and so evicts itself. Thread: the shard's.
+// LeaderShare measures the fraction of a pool's keys, in memory and on disk, that this node leads
+// and so evicts itself. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -9,9 +9,9 @@
 
 namespace quorate::storage {
 
-class CoordinatorShare {
+class LeaderShare {
  public:
-  CoordinatorShare(ShardStore& store, const KeyPool& pool) : store_(store), pool_(pool) {}
+  LeaderShare(ShardStore& store, const KeyPool& pool) : store_(store), pool_(pool) {}
 
   // This walks all slots, at most ten times a second and only if the store has changed.
   double key_fraction();

@@ -1,4 +1,4 @@
-#include "sim/rival_coordinators.h"
+#include "sim/rival_leaders.h"
 
 #include <string>
 
@@ -17,8 +17,8 @@ struct Roles {
   unsigned one, other, third;
 };
 
-// The rivals are the coordinator of a group and its successor. All slots of a group have the same
-// successor, so two arbitrary nodes may have no key that both would coordinate.
+// The rivals are the leader of a group and its successor. All slots of a group have the same
+// successor, so two arbitrary nodes may have no key that both would lead.
 Roles choose_roles(SimCluster& cluster) {
   const cluster::ClusterView& view = *cluster.node(0).view();
   const auto order = view.preference_list(view.groups().of(0).first_slot);
@@ -42,12 +42,12 @@ RivalChanges let_rivals_change(uint64_t seed, RivalAskedBy by) {
   RivalChanges changes;
   for (int i = 0; i < kCandidateKeysMax && changes.keys < kKeys; ++i) {
     const std::string key = key_of(i);
-    const bool rivals = cluster.coordinator_of(nodes.one, key) == nodes.one &&
-                        cluster.coordinator_of(nodes.other, key) == nodes.other;
+    const bool rivals = cluster.leader_of(nodes.one, key) == nodes.one &&
+                        cluster.leader_of(nodes.other, key) == nodes.other;
     if (!rivals) continue;
     const auto connect = [&](unsigned rival) {
       const bool forwarded =
-          by == RivalAskedBy::the_third && cluster.coordinator_of(nodes.third, key) == rival;
+          by == RivalAskedBy::the_third && cluster.leader_of(nodes.third, key) == rival;
       return cluster.connect(forwarded ? nodes.third : rival);
     };
     const auto one = connect(nodes.one), other = connect(nodes.other);

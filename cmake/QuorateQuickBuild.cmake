@@ -37,8 +37,8 @@ set(QUORATE_UNITY_FOLDERS
   src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing
   src/dispatch/messages src/dispatch/transactions src/tools/import src/types/json src/types/stream src/types/zset src/search/aggregate
   src/types/array src/types/time_series src/types/cuckoo src/types/t_digest src/types/top_k src/search/vector_set
-  src/dispatch/colocation src/commands/admin src/server/node src/search/shape src/search/query
-  tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
+  src/dispatch/colocation src/commands/admin src/search/shape src/search/query
+  tests/coordinator=2 tests/redis=3 tests/scenarios=2 tests/storage=2)
 
 # CMake would also pass the header's absolute path, which differs between clones.
 if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
@@ -69,6 +69,7 @@ endfunction()
 # depends on that path alone, so a new file never moves other files, and their objects stay in the compiler cache.
 function(quorate_unity_group result path)
   cmake_path(GET path PARENT_PATH folder)
+  string(REGEX MATCH "^[^/]+/[^/]+(/[^/]+)?" folder ${folder})
   string(REGEX MATCH "^[^/]+/[^/]+" group ${folder})
   if(folder IN_LIST QUORATE_UNITY_FOLDERS)
     set(group ${folder})

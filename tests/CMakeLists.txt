@@ -13,8 +13,8 @@ quorate_sources(quorate_test_support HEADER quorate_test_support_headers SOURCES
 target_link_libraries(quorate_test_support PRIVATE quorate_test_support_flags PUBLIC quorate_server)
 
 if(QUORATE_TESTS MATCHES "all|units")
-  # tests/redis covers the modules from protocol to http, and tools.
-  foreach(directory runtime object storage cluster repair coordinator types search redis server history sim)
+  # tests/redis covers the modules from protocol to http, and tools. tests/server covers those from config to server.
+  foreach(directory runtime object storage cluster repair coordinator types search redis server history scenarios)
     quorate_unit_tests(${directory})
   endforeach()
   target_compile_definitions(server_tests PRIVATE QUORATE_SOURCE_DIRECTORY="${CMAKE_SOURCE_DIR}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Two regions go through failures. Afterwards they are equal, counters are exact, and no deleted key is back.
 
-tests/sim/regions_test.cc has the same situations for three regions, and real power cuts."""
+tests/scenarios/regions_test.cc has the same situations for three regions, and real power cuts."""
 
 import contextlib
 import os

@@ -143,7 +143,7 @@ class Chart(unittest.TestCase):
         self.assertNotEqual(changed[NODES]["spec"]["template"], objects[NODES]["spec"]["template"])
 
     def test_every_directive_that_the_server_hides_is_secret(self):
-        sources = "".join(path.read_text() for path in (helm.CHART.parents[1] / "src/server/config").glob("*.cc"))
+        sources = "".join(path.read_text() for path in (helm.CHART.parents[1] / "src/config").glob("*.cc"))
         hidden = re.findall(r'push_back\([^";]*"([a-z-]+)"[^;]*kSensitive', sources)
         self.assertIn("requirepass", hidden)
         self.assertNotIn("s3cret", str(helm.render({**PLAIN, "config": dict.fromkeys(hidden, "s3cret")})))

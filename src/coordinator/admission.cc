@@ -10,7 +10,7 @@
 #include "quorate/coordinator/replication/enough_replicas.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "coordinator/election/elections.h"
 

@@ -8,8 +8,8 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/store/commit_records.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/recovery/commit_records.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 #include "coordinator/election/elections.h"
 #include "coordinator/election_events.h"

@@ -1,8 +1,8 @@
 #include "quorate/engine/key_counts.h"
 
 #include "quorate/engine/own_key.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::redis {

@@ -6,7 +6,7 @@
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/storage/store/cache_budget.h"
+#include "quorate/storage/store/removal/cache_budget.h"
 
 namespace quorate::redis {
 namespace {

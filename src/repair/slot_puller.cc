@@ -8,7 +8,7 @@
 #include "quorate/repair/slot_source.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/store/store_compression.h"
+#include "quorate/storage/store/memory/store_compression.h"
 
 #include "repair/local_keys.h"
 #include "repair/page_fetcher.h"

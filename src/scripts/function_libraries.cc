@@ -4,12 +4,12 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
-#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

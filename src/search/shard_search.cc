@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 #include "search/command_lists.h"
 #include "search/shard/catalog.h"

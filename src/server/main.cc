@@ -6,11 +6,11 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/config/config.h"
 #include "quorate/runtime/process.h"
-#include "quorate/server/config/config.h"
-#include "quorate/server/node/copy_tool.h"
-#include "quorate/server/node/node.h"
-#include "quorate/server/process/log.h"
+#include "quorate/server/copy_tool.h"
+#include "quorate/server/log.h"
+#include "quorate/server/node.h"
 
 // jemalloc returns freed pages to the kernel after ten seconds, as in Redis, on a background
 // thread. That includes the pages of large values, because faulting in fresh pages costs more than

@@ -5,7 +5,7 @@
 
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/session/local_client.h"
+#include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 
 namespace quorate::redis {

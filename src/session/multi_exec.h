@@ -10,7 +10,7 @@
 
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/engine/database_move.h"
-#include "quorate/session/connection.h"
+#include "quorate/session/connection/connection.h"
 
 namespace quorate::redis {
 

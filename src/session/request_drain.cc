@@ -7,7 +7,7 @@
 
 #include "quorate/engine/shard_engine.h"
 
-#include "session/blocking_pop.h"
+#include "session/blocking/blocking_pop.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,10 +10,10 @@
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/engine/shard_engine.h"
 
-#include "session/blocking_pop.h"
-#include "session/client_user.h"
-#include "session/keyless_request.h"
+#include "session/blocking/blocking_pop.h"
+#include "session/connection/client_user.h"
 #include "session/multi_exec.h"
+#include "session/routing/keyless_request.h"
 
 namespace quorate::redis {
 

@@ -13,11 +13,11 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/database_move.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/scripts/command_times.h"
 
-#include "session/blocking_pop.h"
-#include "session/client_user.h"
+#include "session/blocking/blocking_pop.h"
+#include "session/connection/client_user.h"
 #include "session/multi_exec.h"
 
 namespace quorate::redis {

@@ -9,10 +9,10 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/session/client_line.h"
 
-#include "session/blocking_pop.h"
-#include "session/direct_requests.h"
-#include "session/forwarder.h"
-#include "session/pop_parking.h"
+#include "session/blocking/blocking_pop.h"
+#include "session/blocking/pop_parking.h"
+#include "session/routing/direct_requests.h"
+#include "session/routing/forwarder.h"
 
 namespace quorate::redis {
 namespace {

@@ -13,7 +13,7 @@
 
 #include "quorate/coordinator/values/collection_ref.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/store/element_editor.h"
+#include "quorate/storage/store/writes/element_editor.h"
 
 namespace quorate::redis {
 

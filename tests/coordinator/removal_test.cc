@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 #include "coordinator/replica_rig.h"
 

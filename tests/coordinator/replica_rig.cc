@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 #include <utility>
 
-#include "quorate/storage/store/recovery.h"
+#include "quorate/storage/store/recovery/recovery.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {

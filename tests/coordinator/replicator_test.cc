@@ -1,5 +1,5 @@
 // What a Replicator does with replicas that cannot read, or do not answer. Whole clusters are in
-// tests/sim.
+// tests/scenarios.
 #include "quorate/coordinator/replication/replicator.h"
 
 #include <gtest/gtest.h>

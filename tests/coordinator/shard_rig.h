@@ -12,8 +12,8 @@
 
 #include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/runtime/random.h"
-#include "quorate/storage/store/journal_replayer.h"
-#include "quorate/storage/store/saved_slot.h"
+#include "quorate/storage/store/checkpoints/saved_slot.h"
+#include "quorate/storage/store/recovery/journal_replayer.h"
 #include "quorate/storage/store/shard_store.h"
 
 #include "simulator/sim_file_system.h"

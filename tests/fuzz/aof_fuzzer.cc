@@ -12,7 +12,7 @@
 #include "quorate/tools/backup/backup_index.h"
 
 #include "fuzz/require.h"
-#include "server/node/append_only_files.h"
+#include "server/append_only_files.h"
 #include "simulator/sim_file_system.h"
 
 namespace quorate::redis {

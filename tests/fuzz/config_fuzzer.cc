@@ -10,10 +10,9 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/server/config/config.h"
-
-#include "server/config/config_directives.h"
-#include "server/config/config_syntax.h"
+#include "quorate/config/config.h"
+#include "quorate/config/config_directives.h"
+#include "quorate/config/config_syntax.h"
 
 namespace config_fuzzer {
 namespace {

@@ -6,11 +6,11 @@
 #include <string_view>
 
 #include "quorate/engine/sample_history.h"
+#include "quorate/events/event_log.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/crc32c.h"
 
 #include "commands/admin/prefix_sample.h"
-#include "server/history/event_log.h"
 
 namespace history_fuzzer {
 

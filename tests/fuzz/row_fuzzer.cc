@@ -11,7 +11,7 @@
 #include "quorate/storage/value/compressed_value.h"
 #include "quorate/storage/value/entry_codec.h"
 
-#include "storage/store/segment_rows.h"
+#include "storage/store/checkpoints/segment_rows.h"
 
 namespace quorate::storage {
 namespace {

@@ -15,7 +15,10 @@ import cpp_source
 
 # A module may include itself and the modules it can reach downwards (ARCHITECTURE.md).
 DIRECTLY_BELOW = {
-    "server": ("http", "tools"),
+    "server": ("events", "http", "tools"),
+    "events": ("membership", "commands"),
+    "membership": ("config",),
+    "config": ("types",),
     "tools": ("psync",),
     "http": ("commands",),
     "commands": ("search", "regions"),
@@ -27,7 +30,8 @@ DIRECTLY_BELOW = {
     "snapshot": ("dispatch",),
     "dispatch": ("acl", "scripts"),
     "acl": ("engine",),
-    "scripts": ("engine",),
+    "scripts": ("profiling",),
+    "profiling": ("engine",),
     "engine": ("rdb",),
     "rdb": ("protocol",),
     "protocol": ("coordinator",),
@@ -48,14 +52,18 @@ FOLDERS = {
     ),
     "protocol": ("resp", "table"),
     "dispatch": ("listeners", "messages", "routing", "transactions", "colocation", "notifications"),
+    "session": ("connection", "routing", "blocking", "scripting", "internal"),
     "psync": ("remote", "replica", "master"),
     "tools": ("import", "backup", "status"),
     "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard", "vector_set"),
     "commands": ("generic", "admin"),
-    "server": ("config", "process", "membership", "history", "node"),
 }
-# tests/redis tests the modules from protocol to http, and tools, which share a namespace.
-TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "simulator", "fuzz", "bench", "history", "layout", "mutants")
+# The parts of ShardStore. They count as the folder storage/store.
+STORE_FOLDERS = ("writes", "checkpoints", "memory", "removal", "recovery", "consensus")
+# tests/redis tests the modules from protocol to http, and tools, which share a namespace. So does tests/server for
+# those from config to server.
+SHARED_TESTS = ("redis", "server")
+TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "scenarios", "simulator", "fuzz", "bench", "history", "layout")
 SOURCE_DIRECTORIES = (
     "include",
     "src",
@@ -155,15 +163,14 @@ def module_of(path):
 def _height_in_module(path):
     """How many folders of its module are below this file's."""
     folders = FOLDERS.get(module_of(path), ())
-    folder = path.split("/")[-2]
+    folder = path.removeprefix("include/").split("/")[2]
     return folders.index(folder) if folder in folders else len(folders)
 
 
 def _tested_module(path):
     parts = path.split("/")
-    return (
-        parts[1] if parts[0] == "tests" and len(parts) > 2 and parts[1] in DIRECTLY_BELOW else None
-    )
+    is_of_one_module = parts[0] == "tests" and len(parts) > 2 and parts[1] not in SHARED_TESTS
+    return parts[1] if is_of_one_module and parts[1] in DIRECTLY_BELOW else None
 
 
 # --- where files live ---------------------------------------------------------
@@ -172,6 +179,7 @@ _MODULE_PLACES = "|".join(
     [
         *DIRECTLY_BELOW,
         *(f"{module}/{folder}" for module in FOLDERS for folder in FOLDERS[module]),
+        *(f"storage/store/{folder}" for folder in STORE_FOLDERS),
         "types/[a-z_]+",  # a folder for each data type
     ]
 )
@@ -202,7 +210,7 @@ def places(tree):
 
 
 def _test_name_is_right(tree, path):
-    if _tested_module(path) is None and not path.startswith("tests/redis/"):
+    if _tested_module(path) is None and not path.startswith(tuple(f"tests/{name}/" for name in SHARED_TESTS)):
         return True
     return path.endswith("_test.cc") or path[: -len(".cc")] + ".h" in tree.files
 

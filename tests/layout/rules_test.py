@@ -62,7 +62,7 @@ class Places(RuleTest):
             "include/quorate/dispatch/get.h",
             "include/quorate/protocol/table/get.h",
             "tests/redis/get_test.cc",
-            "tests/sim/disk.cc",
+            "tests/scenarios/disk.cc",
             "tests/fuzz/resp_fuzzer.cc",
             "redis-compat/clients/a.cc",
             "src/server/main.cc",
@@ -104,7 +104,7 @@ class Includes(RuleTest):
     TREE = {
         **{f"include/quorate/{module}/api.h": HEADER for module in rules.DIRECTLY_BELOW},
         **{f"src/{module}/inner.h": HEADER for module in rules.DIRECTLY_BELOW},
-        "tests/sim/disk.h": HEADER,
+        "tests/scenarios/disk.h": HEADER,
     }
     BELOW = {
         "coordinator": {"repair", "storage", "cluster", "object", "runtime"},
@@ -175,15 +175,15 @@ class Includes(RuleTest):
 
     def test_production_code_includes_a_test(self):
         self.assert_breaks(
-            rules.includes, "src/object/a.cc", '#include "sim/disk.h"\n', 1, self.TREE
+            rules.includes, "src/object/a.cc", '#include "scenarios/disk.h"\n', 1, self.TREE
         )
         self.assert_keeps(
-            rules.includes, "tests/object/a_test.cc", '#include "sim/disk.h"\n', self.TREE
+            rules.includes, "tests/object/a_test.cc", '#include "scenarios/disk.h"\n', self.TREE
         )
 
     def test_the_simulator_may_reach_everything(self):
         self.assert_keeps(
-            rules.includes, "tests/sim/a.cc", '#include "server/inner.h"\n', self.TREE
+            rules.includes, "tests/scenarios/a.cc", '#include "server/inner.h"\n', self.TREE
         )
 
     def test_a_quoted_header_that_is_not_ours(self):
@@ -396,7 +396,7 @@ class ClassSizes(RuleTest):
         self.assert_breaks(rules.class_size, "src/dispatch/a.h", self.class_with(0, self.class_with(81)), 4)
 
     def test_tests_and_namespaces_have_no_limit(self):
-        self.assert_keeps(rules.class_size, "tests/sim/a.h", self.class_with(81))
+        self.assert_keeps(rules.class_size, "tests/scenarios/a.h", self.class_with(81))
         self.assert_keeps(rules.class_size, "src/dispatch/a.h", "namespace a {\n" + lines(81, "void f();") + "}\n")
 
 
@@ -428,7 +428,7 @@ class Texts(RuleTest):
 class Mutants(RuleTest):
     ENUMERATION = "enum class Mutant : uint8_t {\n  none,  // a, b\n  gap,\n  hashes_collide,\n};\n"
 
-    def found_with(self, test, path="tests/sim/a_test.cc"):
+    def found_with(self, test, path="tests/scenarios/a_test.cc"):
         return self.found(rules.mutants, {rules.MUTANTS_HEADER: self.ENUMERATION, path: test})
 
     def test_a_mutant_that_no_test_expects_to_be_caught(self):

@@ -43,7 +43,7 @@ class SlotSimulation {
     DotSet contains;        // increments that `written` has in it, or erased
   };
 
-  // On its way to forgetting removals (storage/store/tombstone_reaper.h).
+  // On its way to forgetting removals (storage/store/removal/tombstone_reaper.h).
   struct Sweep {
     CausalContext noted;          // its own clock at the start
     CausalContext others;         // the clocks of those that have `noted`

@@ -1,5 +1,5 @@
 // Commands of another server: those of its stream, as they come, and those of its files.
-#include "session/command_feed.h"
+#include "session/internal/command_feed.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/session/file_load.h"
+#include "quorate/session/internal/file_load.h"
 #include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"

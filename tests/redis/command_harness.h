@@ -13,7 +13,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/server/node/shard_assembly.h"
+#include "quorate/server/shard_assembly.h"
 #include "quorate/session/session.h"
 
 #include "coordinator/shard_rig.h"

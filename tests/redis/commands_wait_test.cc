@@ -1,4 +1,4 @@
-// WAIT on a lone node, which has no replicas. Clusters are in tests/sim/wait_test.cc.
+// WAIT on a lone node, which has no replicas. Clusters are in tests/scenarios/wait_test.cc.
 #include <gtest/gtest.h>
 
 #include "quorate/session/session_table.h"

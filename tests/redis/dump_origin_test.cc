@@ -9,8 +9,8 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_module.h"
-#include "quorate/session/dump_client.h"
-#include "quorate/session/file_load.h"
+#include "quorate/session/internal/dump_client.h"
+#include "quorate/session/internal/file_load.h"
 #include "quorate/session/session_table.h"
 #include "quorate/snapshot/snapshot_messages.h"
 

@@ -1,5 +1,5 @@
 // Large collections are restored, loaded and dumped in pieces.
-#include "quorate/session/piece_restore.h"
+#include "quorate/session/routing/piece_restore.h"
 
 #include <cstdint>
 #include <gmock/gmock.h>
@@ -16,8 +16,8 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/value_pieces.h"
-#include "quorate/session/dump_client.h"
-#include "quorate/session/file_load.h"
+#include "quorate/session/internal/dump_client.h"
+#include "quorate/session/internal/file_load.h"
 #include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"

@@ -1,5 +1,5 @@
 // Commands in the form in which a master propagates them become commands that a client may send.
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 #include <gtest/gtest.h>
 #include <sstream>

@@ -1,4 +1,4 @@
-#include "quorate/server/membership/cluster_control.h"
+#include "quorate/membership/cluster_control.h"
 
 #include <algorithm>
 #include <gmock/gmock.h>

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "quorate/server/membership/cluster_control.h"
+#include "quorate/membership/cluster_control.h"
 
 #include "server/control_cluster.h"
 

@@ -3,9 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "quorate/server/config/config.h"
-
-#include "server/config/config_directives.h"
+#include "quorate/config/config.h"
+#include "quorate/config/config_directives.h"
 
 namespace quorate::server {
 namespace {

@@ -1,5 +1,5 @@
 // A configuration file and a command line, as text, and what becomes of them.
-#include "quorate/server/config/config.h"
+#include "quorate/config/config.h"
 
 #include <cstdlib>
 #include <filesystem>
@@ -10,11 +10,11 @@
 #include <set>
 
 #include "quorate/acl/acl_text.h"
+#include "quorate/config/access.h"
+#include "quorate/config/config_directives.h"
+#include "quorate/config/config_syntax.h"
 
-#include "server/config/access.h"
-#include "server/config/config_directives.h"
-#include "server/config/config_syntax.h"
-#include "server/node/settings_of.h"
+#include "server/settings_of.h"
 #include "stock_redis_conf.h"
 
 namespace quorate::server {

@@ -5,9 +5,9 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/server/config/config.h"
+#include "quorate/config/config.h"
 
-#include "server/node/settings_of.h"
+#include "server/settings_of.h"
 
 namespace quorate::server {
 namespace {

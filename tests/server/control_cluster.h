@@ -14,7 +14,7 @@
 #include <sstream>
 #include <string>
 
-#include "quorate/server/membership/cluster_control.h"
+#include "quorate/membership/cluster_control.h"
 
 #include "simulator/seeds.h"
 #include "simulator/sim_file_system.h"

@@ -3,7 +3,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/server/config/config.h"
+#include "quorate/config/config.h"
 
 namespace quorate::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/history/event_log.h"
+#include "quorate/events/event_log.h"
 
 #include <algorithm>
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/history/member_events.h"
+#include "events/member_events.h"
 
 namespace quorate::server {
 namespace {

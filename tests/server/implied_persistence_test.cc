@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/server/config/config.h"
+#include "quorate/config/config.h"
 
 #include "stock_redis_conf.h"
 

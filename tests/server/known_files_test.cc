@@ -1,5 +1,5 @@
 // The record of the files that a node has loaded or written, and their checksums.
-#include "server/node/known_files.h"
+#include "server/known_files.h"
 
 #include <gtest/gtest.h>
 #include <string>

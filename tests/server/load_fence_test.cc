@@ -1,4 +1,4 @@
-#include "server/membership/load_fence.h"
+#include "quorate/membership/load_fence.h"
 
 #include <gtest/gtest.h>
 #include <map>

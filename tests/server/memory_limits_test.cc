@@ -1,4 +1,4 @@
-#include "server/config/memory_limits.h"
+#include "quorate/config/memory_limits.h"
 
 #include <gtest/gtest.h>
 

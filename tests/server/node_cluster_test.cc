@@ -7,7 +7,7 @@
 #include <gtest/gtest.h>
 
 #include "quorate/cluster/peer_handshake.h"
-#include "quorate/server/node/node.h"
+#include "quorate/server/node.h"
 
 #include "server/loop_client.h"
 

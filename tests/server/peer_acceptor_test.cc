@@ -1,4 +1,4 @@
-#include "server/membership/peer_acceptor.h"
+#include "quorate/membership/peer_acceptor.h"
 
 #include <gtest/gtest.h>
 #include <optional>

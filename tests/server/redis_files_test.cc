@@ -1,11 +1,12 @@
 // Which of the files in a Redis's folder an empty node loads.
-#include "server/node/redis_files.h"
+#include "server/redis_files.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 
-#include "server/config/config_directives.h"
+#include "quorate/config/config_directives.h"
+
 #include "simulator/sim_file_system.h"
 
 namespace quorate::server {

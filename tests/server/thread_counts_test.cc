@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "quorate/server/config/config.h"
+#include "quorate/config/config.h"
 
 namespace quorate::server {
 namespace {

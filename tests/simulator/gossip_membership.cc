@@ -8,7 +8,7 @@
 
 #include "quorate/runtime/assert.h"
 
-#include "server/node/settings_of.h"
+#include "server/settings_of.h"
 
 namespace quorate::sim {
 namespace {

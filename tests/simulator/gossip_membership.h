@@ -9,7 +9,7 @@
 
 #include <set>
 
-#include "quorate/server/membership/cluster_control.h"
+#include "quorate/membership/cluster_control.h"
 
 #include "simulator/membership.h"
 

@@ -6,10 +6,10 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
+#include "quorate/membership/own_record.h"
 #include "quorate/runtime/assert.h"
 
-#include "server/membership/moves.h"
-#include "server/membership/own_record.h"
+#include "membership/moves.h"
 
 namespace quorate::sim {
 namespace {

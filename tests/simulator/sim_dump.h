@@ -10,7 +10,7 @@
 
 #include "quorate/engine/shard_engine.h"
 #include "quorate/rdb/rdb_file.h"
-#include "quorate/session/dump_client.h"
+#include "quorate/session/internal/dump_client.h"
 #include "quorate/session/session_table.h"
 
 #include "redis/rdb_text.h"

@@ -9,11 +9,11 @@
 
 #include "quorate/runtime/stream_relay.h"
 #include "quorate/session/session_table.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/memory_shares.h"
-#include "quorate/storage/store/turn_history.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/turn_history.h"
+#include "quorate/storage/store/removal/memory_shares.h"
 
-#include "server/node/lost_writes.h"
+#include "server/lost_writes.h"
 
 namespace quorate::sim {
 namespace {

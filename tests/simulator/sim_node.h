@@ -18,9 +18,9 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/relay_worker.h"
-#include "quorate/server/node/shard_assembly.h"
+#include "quorate/server/shard_assembly.h"
 #include "quorate/storage/compression/compressor.h"
-#include "quorate/storage/store/recovery.h"
+#include "quorate/storage/store/recovery/recovery.h"
 
 #include "redis/fake_server_control.h"
 #include "redis/memory_stream.h"

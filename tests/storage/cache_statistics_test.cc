@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "quorate/runtime/random.h"
-#include "quorate/storage/store/disk_budget.h"
+#include "quorate/storage/store/checkpoints/disk_budget.h"
 
 #include "storage/table/ghost_list.h"
 #include "storage/table/hit_density.h"

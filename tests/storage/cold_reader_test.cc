@@ -1,5 +1,5 @@
 // ColdReader: on executors that the test steps by hand, and on threads.
-#include "quorate/storage/store/cold_reader.h"
+#include "quorate/storage/store/memory/cold_reader.h"
 
 #include <cstdlib>
 #include <deque>

@@ -11,7 +11,7 @@
 
 #include "quorate/runtime/random.h"
 
-#include "storage/store/segment_rows.h"
+#include "storage/store/checkpoints/segment_rows.h"
 
 namespace quorate::storage {
 namespace {

@@ -1,4 +1,4 @@
-#include "quorate/storage/store/saved_slot.h"
+#include "quorate/storage/store/checkpoints/saved_slot.h"
 
 #include <gtest/gtest.h>
 #include <string>

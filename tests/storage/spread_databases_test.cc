@@ -1,5 +1,5 @@
 // The rows of a release that spread all databases over all slots, as they are moved.
-#include "quorate/storage/store/spread_databases.h"
+#include "quorate/storage/store/recovery/spread_databases.h"
 
 #include <algorithm>
 #include <cstdlib>
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "quorate/object/baseline.h"
-#include "quorate/storage/store/saved_slot.h"
+#include "quorate/storage/store/checkpoints/saved_slot.h"
 
 namespace quorate::storage {
 namespace {

@@ -1,4 +1,4 @@
-#include "quorate/storage/store/turn_history.h"
+#include "quorate/storage/store/consensus/turn_history.h"
 
 #include <gtest/gtest.h>
 #include <random>

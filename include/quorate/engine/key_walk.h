@@ -25,7 +25,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
-#include "quorate/storage/store/cold_reader.h"
+#include "quorate/storage/store/memory/cold_reader.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 

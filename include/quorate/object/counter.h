@@ -6,9 +6,9 @@
 // contribution. SET and DEL supersede the contributions that they see, and record those totals as
 // *erased*. Later writes carry erased totals forward, so an actor can always find its last total in
 // the object. It continues from that total, or starts a new one if all of it is erased or forgotten
-// (storage/store/tombstone_reaper.h). EXPIRE rewrites the value as a raw version, and records the
-// totals that it contains as *absorbed*. Among an actor's totals, the one with the latest dot
-// counts. Then
+// (storage/store/removal/tombstone_reaper.h). EXPIRE rewrites the value as a raw version, and
+// records the totals that it contains as *absorbed*. Among an actor's totals, the one with the
+// latest dot counts. Then
 //
 //   value = the winner's integer, or 0
 //         + per actor: its latest known total

@@ -7,12 +7,12 @@
 #include <cstdint>
 
 #include "quorate/engine/sharded.h"
-#include "quorate/session/client_pause.h"
-#include "quorate/session/connection.h"
-#include "quorate/session/definition_refresh.h"
-#include "quorate/session/placement_gate.h"
-#include "quorate/session/request_router.h"
-#include "quorate/session/turn_limit.h"
+#include "quorate/session/connection/client_pause.h"
+#include "quorate/session/connection/connection.h"
+#include "quorate/session/connection/definition_refresh.h"
+#include "quorate/session/connection/placement_gate.h"
+#include "quorate/session/connection/turn_limit.h"
+#include "quorate/session/routing/request_router.h"
 
 namespace quorate::redis {
 

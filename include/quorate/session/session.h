@@ -18,9 +18,9 @@
 #include <string_view>
 
 #include "quorate/protocol/resp/request_parser.h"
-#include "quorate/session/connection.h"
+#include "quorate/session/connection/connection.h"
+#include "quorate/session/connection/turn_input.h"
 #include "quorate/session/request_path.h"
-#include "quorate/session/turn_input.h"
 
 namespace quorate::redis {
 

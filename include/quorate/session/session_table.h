@@ -19,12 +19,12 @@
 #include "quorate/engine/connected_clients.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
-#include "quorate/session/client_pause.h"
-#include "quorate/session/completed_scripts.h"
-#include "quorate/session/definition_refresh.h"
-#include "quorate/session/placement_gate.h"
+#include "quorate/session/connection/client_pause.h"
+#include "quorate/session/connection/definition_refresh.h"
+#include "quorate/session/connection/placement_gate.h"
+#include "quorate/session/connection/turn_limit.h"
+#include "quorate/session/routing/completed_scripts.h"
 #include "quorate/session/session.h"
-#include "quorate/session/turn_limit.h"
 
 namespace quorate::redis {
 

@@ -18,10 +18,10 @@
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
-#include "quorate/scripts/command_times.h"
 #include "quorate/scripts/script_library.h"
 
 #include "commands/admin/reconfiguration_commands.h"

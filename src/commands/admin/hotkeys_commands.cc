@@ -14,9 +14,9 @@
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

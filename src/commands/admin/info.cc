@@ -26,7 +26,7 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
 #include "quorate/session/session_table.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 namespace quorate::redis {
 namespace {

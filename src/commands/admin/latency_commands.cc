@@ -15,9 +15,9 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

@@ -16,15 +16,15 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
-#include "quorate/scripts/command_times.h"
 #include "quorate/scripts/function_libraries.h"
-#include "quorate/session/script_run.h"
+#include "quorate/session/scripting/script_run.h"
 
 namespace quorate::redis {
 namespace {

@@ -29,7 +29,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/recovery/commit_records.h"
 
 namespace quorate::redis {
 namespace {

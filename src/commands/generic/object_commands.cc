@@ -12,7 +12,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/storage/store/store_compression.h"
+#include "quorate/storage/store/memory/store_compression.h"
 
 namespace quorate::redis {
 namespace {

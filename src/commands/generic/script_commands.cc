@@ -20,8 +20,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
-#include "quorate/session/script_run.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/session/scripting/script_run.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 namespace quorate::redis {
 namespace {

@@ -12,8 +12,8 @@
 #include "quorate/coordinator/election/receipt_log.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/object/wire.h"
-#include "quorate/storage/store/election_state.h"
-#include "quorate/storage/store/turn_history.h"
+#include "quorate/storage/store/consensus/election_state.h"
+#include "quorate/storage/store/consensus/turn_history.h"
 
 namespace quorate::coordinator {
 

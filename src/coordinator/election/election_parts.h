@@ -13,8 +13,8 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/probes.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/turn_history.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/turn_history.h"
 
 #include "coordinator/election/tail.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 namespace quorate::coordinator {
 

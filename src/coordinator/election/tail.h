@@ -27,8 +27,8 @@
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_messages.h"
-#include "quorate/storage/store/election_state.h"
-#include "quorate/storage/store/intent_table.h"
+#include "quorate/storage/store/consensus/election_state.h"
+#include "quorate/storage/store/consensus/intent_table.h"
 
 #include "coordinator/election/election_messages.h"
 

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/recovery/commit_records.h"
 
 namespace quorate::coordinator {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {

@@ -1,5 +1,5 @@
 // EvictionRequests lets a follower whose memory is full ask the leaders of its chosen keys to evict
-// them, and serves such requests from others (storage/store/eviction_request.h).
+// them, and serves such requests from others (storage/store/removal/eviction_request.h).
 //
 // The requests of a turn form one batch for each leader. The replica counts a key as freed until it
 // has applied the removal, which can be later than the response. Thread: the shard's. See
@@ -17,7 +17,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/locks/shard_scheduler.h"
 #include "quorate/coordinator/replication/catch_up.h"
-#include "quorate/storage/store/eviction_request.h"
+#include "quorate/storage/store/removal/eviction_request.h"
 
 namespace quorate::coordinator {
 

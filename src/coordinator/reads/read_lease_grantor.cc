@@ -5,7 +5,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 #include "coordinator/reads/read_lease_messages.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 #include "quorate/storage/table/eviction.h"
 
 namespace quorate::coordinator {

@@ -6,7 +6,7 @@
 
 #include "quorate/repair/slot_source.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/storage/store/cache_budget.h"
+#include "quorate/storage/store/removal/cache_budget.h"
 
 namespace quorate::coordinator {
 namespace {

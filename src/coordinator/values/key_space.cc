@@ -8,7 +8,7 @@
 
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/storage/store/element_trim.h"
+#include "quorate/storage/store/writes/element_trim.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {

@@ -6,10 +6,10 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

@@ -13,8 +13,8 @@
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/scripts/command_times.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/profiling/command_times.h"
+#include "quorate/storage/store/removal/key_pools.h"
 
 #include "dispatch/routing/bounded_reply.h"
 

@@ -13,7 +13,7 @@
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 namespace quorate::redis {
 namespace {

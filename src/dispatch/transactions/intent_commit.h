@@ -54,7 +54,7 @@ struct CommitRequest {
     io.require(self.locks <= Locks::keep && std::ranges::all_of(self.slots, [](uint16_t slot) {
                  return slot < object::kSlots;
                }));
-    io.require(self.commit.round <= UINT32_MAX);  // See storage/store/intent_kinds.h.
+    io.require(self.commit.round <= UINT32_MAX);  // See storage/store/consensus/intent_kinds.h.
   }
 };
 

@@ -13,8 +13,8 @@
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "dispatch/transactions/change_applier.h"
 #include "dispatch/transactions/replica_sync.h"

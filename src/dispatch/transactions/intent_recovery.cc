@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "dispatch/transactions/replica_sync.h"
 

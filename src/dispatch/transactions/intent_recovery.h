@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "quorate/runtime/async.h"
-#include "quorate/storage/store/intent_table.h"
+#include "quorate/storage/store/consensus/intent_table.h"
 
 #include "dispatch/transactions/intent_participant.h"
 

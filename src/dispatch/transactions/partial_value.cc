@@ -8,8 +8,8 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "dispatch/transactions/value_spill.h"
 

@@ -10,7 +10,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/log.h"
-#include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/recovery/commit_records.h"
 
 #include "dispatch/transactions/loose_commit.h"
 

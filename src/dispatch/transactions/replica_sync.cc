@@ -6,7 +6,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/step_requests.h"
 

@@ -6,7 +6,7 @@
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/value_spill.h"
 

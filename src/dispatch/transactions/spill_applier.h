@@ -16,7 +16,7 @@
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/runtime/async.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "dispatch/transactions/intent_commit.h"
 

@@ -10,7 +10,7 @@
 #include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/intent_participant.h"
 #include "dispatch/transactions/intent_recovery.h"

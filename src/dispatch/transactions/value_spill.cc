@@ -7,7 +7,7 @@
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/consensus/election_store.h"
 
 namespace quorate::redis {
 namespace {

@@ -14,7 +14,7 @@
 
 #include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::redis {
 

@@ -9,8 +9,8 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/replica_ops.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::redis {

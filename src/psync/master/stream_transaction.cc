@@ -7,7 +7,7 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,7 +10,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
-#include "quorate/session/local_client.h"
+#include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 
 #include "psync/replica/left_out_counter.h"

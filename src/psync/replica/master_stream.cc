@@ -8,8 +8,8 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/words.h"
-#include "quorate/session/piece_restore.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
+#include "quorate/session/routing/piece_restore.h"
 
 namespace quorate::redis {
 namespace {

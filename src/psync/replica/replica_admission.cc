@@ -13,7 +13,7 @@
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
-#include "quorate/session/local_client.h"
+#include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 
 namespace quorate::redis {

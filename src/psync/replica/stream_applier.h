@@ -28,7 +28,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/error.h"
-#include "quorate/session/local_client.h"
+#include "quorate/session/internal/local_client.h"
 
 #include "psync/replica/source_streams.h"
 

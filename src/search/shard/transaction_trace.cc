@@ -4,8 +4,8 @@
 #include <ranges>
 
 #include "quorate/object/codec.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::redis::search {
 

@@ -12,8 +12,8 @@
 #include "quorate/storage/value/key_digest.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "storage/store/checkpointer.h"
-#include "storage/store/segment_rows.h"
+#include "storage/store/checkpoints/checkpointer.h"
+#include "storage/store/checkpoints/segment_rows.h"
 
 namespace quorate::storage {
 namespace {

@@ -8,13 +8,13 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
-#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/store/removal/key_pools.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "storage/store/compression_queue.h"
-#include "storage/store/key_usage.h"
-#include "storage/store/segment_pager.h"
-#include "storage/store/undo_log.h"
+#include "storage/store/memory/compression_queue.h"
+#include "storage/store/memory/segment_pager.h"
+#include "storage/store/removal/key_usage.h"
+#include "storage/store/writes/undo_log.h"
 
 namespace quorate::storage {
 

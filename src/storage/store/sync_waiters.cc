@@ -1,7 +1,7 @@
 #include "quorate/storage/store/sync_waiters.h"
 
 #include "quorate/runtime/log.h"
-#include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/recovery/commit_records.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::storage {

@@ -3,7 +3,7 @@
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "storage/store/compression_queue.h"
+#include "storage/store/memory/compression_queue.h"
 
 namespace quorate::storage {
 

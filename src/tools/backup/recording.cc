@@ -13,7 +13,7 @@
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/utc_time.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 #include "tools/import/remote_server.h"
 

@@ -17,7 +17,7 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/progress.h"
 #include "quorate/runtime/readable_numbers.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 #include "quorate/tools/backup/backup_tools.h"
 
 #include "tools/import/findings.h"

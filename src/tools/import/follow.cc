@@ -15,7 +15,7 @@
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/remote/reply_parts.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 #include "quorate/tools/import/import_tool.h"
 
 #include "tools/import/full_copy.h"

@@ -10,7 +10,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/storage/store/store_compression.h"
+#include "quorate/storage/store/memory/store_compression.h"
 
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"

@@ -8,7 +8,7 @@
 #include "quorate/engine/sketch_limit.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"

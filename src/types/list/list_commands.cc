@@ -1,7 +1,7 @@
 // The list commands. Source: Redis 7.2 t_list.c.
 //
 // The handlers of blocking commands never block: as within a transaction, they reply null if there
-// is no element. BlockingPop makes the client wait (session/blocking_pop.h).
+// is no element. BlockingPop makes the client wait (session/blocking/blocking_pop.h).
 #include <algorithm>
 #include <fmt/format.h>
 #include <limits>

@@ -11,7 +11,7 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_packed.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,7 +10,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"

@@ -12,7 +12,7 @@
 #include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/replica_ops.h"
 #include "quorate/rdb/stream_id.h"
-#include "quorate/session/propagated_command.h"
+#include "quorate/session/internal/propagated_command.h"
 #include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_producers.h"

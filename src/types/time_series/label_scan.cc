@@ -8,8 +8,8 @@
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/store/election_store.h"
-#include "quorate/storage/store/intent_kinds.h"
+#include "quorate/storage/store/consensus/election_store.h"
+#include "quorate/storage/store/consensus/intent_kinds.h"
 
 #include "types/time_series/compaction.h"
 #include "types/time_series/label_index.h"

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/session/local_client.h"
+#include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 
 #include "types/time_series/links.h"

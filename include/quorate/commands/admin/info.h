@@ -26,11 +26,11 @@
 #include "quorate/engine/master_link_stats.h"
 #include "quorate/engine/replication_stream_stats.h"
 #include "quorate/engine/server_control.h"
+#include "quorate/profiling/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/regions/region_stats.h"
 #include "quorate/runtime/thread_stats.h"
-#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 

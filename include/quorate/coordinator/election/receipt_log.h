@@ -18,7 +18,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/wire.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/consensus/election_state.h"
 
 namespace quorate::coordinator {
 

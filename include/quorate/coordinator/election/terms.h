@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "quorate/coordinator/election/receipt_log.h"
-#include "quorate/storage/store/intent_table.h"
+#include "quorate/storage/store/consensus/intent_table.h"
 
 namespace quorate::coordinator {
 

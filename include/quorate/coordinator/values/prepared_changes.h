@@ -28,8 +28,8 @@
 
 #include "quorate/object/change.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/store/preparer.h"
 #include "quorate/storage/store/shard_store.h"
+#include "quorate/storage/store/writes/preparer.h"
 
 namespace quorate::coordinator {
 

@@ -10,7 +10,7 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/object/wire.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/consensus/election_state.h"
 
 namespace quorate::redis {
 

@@ -9,7 +9,7 @@
 
 #include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/storage/store/intent_table.h"
+#include "quorate/storage/store/consensus/intent_table.h"
 
 namespace quorate::redis {
 

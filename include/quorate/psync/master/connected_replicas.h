@@ -42,7 +42,7 @@ struct NewReplica {
   bool is_server() const { return port != 0; }
 };
 
-// A source for Session::send_from that reads a file piece by piece.
+// A source for Connection::send_from that reads a file piece by piece.
 class FilePieces {
  public:
   // Called at the end, with whether the whole file could be read.

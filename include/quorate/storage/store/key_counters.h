@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "quorate/object/key.h"
-#include "quorate/storage/store/saved_slot.h"
+#include "quorate/storage/store/checkpoints/saved_slot.h"
 #include "quorate/storage/table/table.h"
 #include "quorate/storage/value/collection.h"
 #include "quorate/storage/value/entry.h"

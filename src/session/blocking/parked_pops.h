@@ -1,0 +1,108 @@
+// ParkedPops keeps the blocking commands of other shards and nodes at the shard that leads their
+// keys (docs/internals/connections.md, "Blocked clients"). PopParking is the other side.
+//
+// A parked command runs right after the command that fills its key, in the same turn. Its sender
+// gets a notice, and collects the reply. Elements that are not collected are put back.
+//
+//   request  = kind u8, ID varint, and for `park` a ReceiptId, since varint, one request per key
+//   response = status u8, and then a turn if it is `waiting`, or the reply if it is `replied`
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/session/connection/client_pause.h"
+
+namespace quorate::redis {
+
+enum class PopRequest : uint8_t {
+  park,
+  renew,
+  collect,  // Ends the wait, and asks for its result.
+  abandon,  // Ends the wait of a client that has disconnected.
+  // These two are notices of the leader.
+  ran,
+  released,  // The command has had no effect, and no longer waits.
+};
+
+enum class PopStatus : uint8_t {
+  unknown,  // Only the receipt can tell.
+  waiting,
+  released,
+  replied,
+};
+
+class ParkedPops {
+ public:
+  // A command is forgotten unless it is renewed within this time.
+  static constexpr uint64_t kKeptUs = 15'000'000;
+
+  using Sender = std::optional<object::NodeId>;  // empty for this node
+  using Notify = std::function<void(const Sender& to, PopRequest notice, uint64_t id)>;
+  using Respond = std::move_only_function<void(std::string_view response)>;
+
+  ParkedPops(ShardEngine& engine, const ClientPause& pause, Notify notify)
+      : engine_(engine), pause_(pause), notify_(std::move(notify)) {}
+
+  // `fields` are the rest of the request.
+  void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
+             Respond respond);
+  // Puts back what the command has popped, unless its sender is collecting it. It is called if the
+  // sender does not confirm a notice, as after a restart that was too quick to be suspected.
+  void abandon_reply(uint64_t id);
+  // Ends the waits that have lost their leader, their term or their sender.
+  void review();
+  // Releases all commands, because the node shuts down.
+  void close();
+
+ private:
+  struct Pop {
+    uint64_t id = 0;
+    Sender from;
+    coordinator::ReceiptId receipt;
+    uint64_t since_ms = 0, expires_us = 0;
+    RequestCopies parts;       // one for each key
+    std::vector<bool> is_due;  // The key has changed during a run.
+    PopStatus status = PopStatus::waiting;
+    const BatchRun* run = nullptr;  // the attempt or the put-back that is under way
+    size_t part = 0;                // the one that has run last
+    std::string reply;
+    bool may_put_back = true, is_abandoned = false;
+    Respond collector;
+  };
+  using PopRef = std::shared_ptr<Pop>;
+
+  PopRef decode(std::string_view fields);
+  void park(const PopRef& pop);
+  void wait_for(const PopRef& pop, size_t part);
+  bool may_wait(const Pop& pop) const;
+  bool has_lost_sender(const Pop& pop) const;
+  bool may_run_now(const Request& request) const;
+  KeyWaits::WakeResult attempt(const PopRef& pop, size_t part);
+  using RunEnded = void (ParkedPops::*)(const PopRef&, const BatchRun&);
+  std::shared_ptr<BatchRun> start(const PopRef& pop, const Request& request, RunEnded ended);
+  void on_attempt_ended(const PopRef& pop, const BatchRun& run);
+  void on_put_back(const PopRef& pop, const BatchRun& run);
+  void stop_waiting(Pop& pop, PopStatus status);
+  void advance(const PopRef& pop);
+  std::string status_of(const Pop& pop) const;
+  uint64_t now_us() const;
+
+  ShardEngine& engine_;
+  const ClientPause& pause_;
+  const Notify notify_;
+  std::map<uint64_t, PopRef> pops_;
+  bool is_closed_ = false;
+};
+
+}  // namespace quorate::redis

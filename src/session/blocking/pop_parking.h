@@ -1,0 +1,78 @@
+// PopParking parks the blocking commands of this node's clients at the leader of their keys, which
+// may be this node (parked_pops.h). It renews them, collects their replies, and asks for their
+// receipts if the leader fails.
+//
+// Thread: the shard of the keys.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/receipt_client.h"
+#include "quorate/dispatch/routing/destination.h"
+#include "quorate/runtime/async.h"
+
+#include "session/blocking/parked_pops.h"
+
+namespace quorate::redis {
+
+class PopParking {
+ public:
+  struct Command {
+    uint64_t id = 0;  // random
+    Destination at;
+    uint16_t slot = 0;
+    bool writes = false;
+    std::string fields;  // those of PopRequest::park behind the ReceiptId
+  };
+  struct Result {
+    // It is `waiting` if the command cannot be parked, because it would have no receipt.
+    PopStatus status = PopStatus::unknown;
+    std::string reply = {};
+  };
+  using Done = std::move_only_function<void(Result)>;
+
+  PopParking(ShardEngine& engine, const ClientPause& pause);
+
+  // REQUIRES: `calls` outlives this object.
+  void serve(cluster::PeerCalls& calls);
+  void start(Command command, Done done);
+  // Ends the wait, if there still is one. `how` is PopRequest::collect or PopRequest::abandon, or a
+  // notice of the leader.
+  void stop(uint64_t id, PopRequest how);
+  void follow_view();
+  void tick();
+  void close() { parked_.close(); }
+
+ private:
+  using Claim = coordinator::ReceiptClient::Claim;
+  struct Wait {
+    ParkedPops::Sender node;
+    uint16_t slot = 0;
+    uint64_t renewed_us = 0;
+    uint64_t since = 0;  // as in the Claim
+    std::function<void(PopRequest)> end;
+  };
+
+  runtime::Async<void> run(Command command, Done done);
+  runtime::Async<Result> wait(Command command, std::optional<Claim>& claim);
+  runtime::Async<Result> recover(Claim claim);
+  void renew(uint64_t id, Wait& wait, PopRequest kind, std::string_view fields = {});
+  void send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id, std::string_view fields,
+            ParkedPops::Respond respond);
+  void receive(const ParkedPops::Sender& from, PopRequest kind, uint64_t id,
+               std::string_view fields, ParkedPops::Respond respond);
+  coordinator::ReceiptClient& receipts() const;
+  uint64_t now_us() const;
+
+  ShardEngine& engine_;
+  ParkedPops parked_;
+  std::map<uint64_t, Wait> waits_;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,85 @@
+// CommandFeed replays the commands from another server's files, in order. It suits a load that
+// starts over if it is interrupted; a replication stream, which must not, is replayed by
+// psync/replica/stream_applier.h.
+//
+// The commands are routed like those of any client (session/internal/local_client.h), but have
+// fewer restrictions. They may exceed `maxmemory`. A transaction may select databases and use
+// commands over all keys, even in a cluster; it is then split at each such command, and is no
+// longer atomic.
+//
+// Errors: a refused command ends the feed, unless it is a script, which may have failed on the
+// other server too, or the source skips it. Thread: the loop's.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "quorate/engine/shard_engine.h"
+#include "quorate/rdb/server_kind.h"
+#include "quorate/runtime/error.h"
+#include "quorate/session/internal/local_client.h"
+
+namespace quorate::redis {
+
+class CommandFeed;
+
+class CommandSource {
+ public:
+  enum class Next : uint8_t { more, later, end };
+
+  virtual ~CommandSource() = default;
+  // Applies the next commands, which may be none.
+  virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
+  // Whether a command that fails with WRONGTYPE is skipped. Otherwise it ends the feed.
+  virtual bool skips_wrong_type() const { return false; }
+  // The same for a search command that is refused, without which the keys are still complete.
+  virtual bool skips_search_commands() const { return false; }
+  // A script has failed, so that some of its writes may be missing, or a command was skipped.
+  virtual void command_failed() {}
+};
+
+class CommandFeed final : public LocalClient {
+ public:
+  using Ended = std::move_only_function<void(runtime::Status)>;
+
+  // `ended` is called once, when everything is applied or with an error. The feed is the stream for
+  // a session of `engine` with InternalClient::yes.
+  CommandFeed(ShardEngine& engine, std::unique_ptr<CommandSource> source, Ended ended)
+      : LocalClient(engine.loop(), "feed:0"),
+        commands_(engine.commands()),
+        source_(std::move(source)),
+        ended_(std::move(ended)) {}
+
+  // The source calls these. `encoded` is the same command in RESP, if the source has it.
+  void apply(Args command, std::string_view encoded = {});
+  void apply(std::initializer_list<std::string_view> command) {
+    apply(Args(command.begin(), command.size()));
+  }
+  void select(std::string_view database);
+  void set_origin(ServerKind origin) { origin_ = origin; }
+  using LocalClient::go_on;
+
+ private:
+  void make_requests() override;
+  void replied(std::string_view reply) override;
+  void closed() override { end(runtime::fail("the node has ended")); }
+  void end_part();
+  void refused(std::string_view error);
+  void end(runtime::Status status);
+
+  const CommandTable& commands_;
+  std::unique_ptr<CommandSource> source_;
+  Ended ended_;  // null once it was called
+  ServerKind origin_ = ServerKind::redis;
+  std::string database_ = "0";
+  bool in_transaction_ = false;  // The source is between MULTI and EXEC.
+  bool in_part_ = false;         // MULTI was sent for a part of that transaction.
+  std::deque<uint64_t> parts_;   // the request numbers of the parts' EXECs
+  uint64_t requests_ = 0, replies_ = 0;
+  bool at_end_ = false;
+};
+
+}  // namespace quorate::redis

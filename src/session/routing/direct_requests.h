@@ -1,0 +1,77 @@
+// DirectRequests runs a request where it arrives, if this shard leads its keys and admits it at
+// once (docs/internals/cluster.md, "A request"). The request is not copied. Only its reply waits
+// for the commit, together with the others of its turn and replica set.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "quorate/dispatch/routing/commit_outcome.h"
+#include "quorate/session/connection/connection.h"
+
+namespace quorate::redis {
+
+class DirectRequests {
+ public:
+  enum class Outcome : uint8_t {
+    ran,        // Its reply follows the commit.
+    deferred,   // It is a script that has become a distributed transaction.
+    no_effect,  // It must be sent in a batch, which can wait and retry.
+  };
+
+  explicit DirectRequests(ShardEngine& engine) : engine_(engine) {}
+
+  // REQUIRES: the keys are of this shard and of one group.
+  bool admits(const Request& request);
+  // Whether it is a read that may see a write which then misses its quorum. Only a batch can repeat
+  // such a read.
+  bool may_need_retry(const Request& request) const;
+  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn. `unanswered`
+  // belongs to the connection, and is decremented with the reply.
+  Outcome run(Connection& connection, const Request& request, PendingReply& place,
+              size_t& unanswered, std::function<Finish()> defer);
+  void end_turn();
+
+ private:
+  struct Client {
+    std::shared_ptr<Connection> connection;
+    size_t* unanswered = nullptr;
+
+    void deliver(PendingReply& place, std::string_view reply) const {
+      --*unanswered;
+      connection->complete(place, reply);
+    }
+  };
+  struct Reply {
+    Client client;  // It is empty if it is that of the previous reply.
+    PendingReply* place = nullptr;
+    size_t end = 0;  // in Commit::bytes
+    ReplyBasis basis;
+    bool has_published = false;
+  };
+  // The replies that wait for the same commit.
+  struct Commit {
+    coordinator::ReplicaSets sets = 0;
+    CommitStart start;
+    uint64_t end = 0;  // the journal position at the end of the turn
+    uint64_t effect_failures = 0;
+    const Connection* last_connection = nullptr;
+    std::vector<Reply> replies = {};
+    OutputBuffer bytes = {};
+  };
+
+  bool is_leased(const Request& request) const;
+  Commit& commit_for(uint16_t slot);
+  void release(const Commit& commit);
+  void release_after_messages(const Commit& commit, const Client& client, PendingReply& place,
+                              std::string_view reply);
+
+  ShardEngine& engine_;
+  std::vector<std::unique_ptr<Commit>> open_;
+};
+
+}  // namespace quorate::redis

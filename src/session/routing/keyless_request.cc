@@ -1,0 +1,75 @@
+#include "session/routing/keyless_request.h"
+
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/engine/shard_engine.h"
+
+namespace quorate::redis {
+namespace {
+
+// Only commands about the connection itself may run before earlier replies are complete. MULTI
+// counts as one in a cluster, where the Pipeline keeps EXEC behind the earlier requests.
+bool may_overtake(const CommandSpec& spec, bool in_cluster) {
+  if (spec.group.subject == Subject::transaction) return in_cluster && !spec.may_write();
+  return spec.group.subject == Subject::connection && !spec.everywhere;
+}
+
+// Such a command takes the script lock, so that no key moves meanwhile. SCAN needs no lock, and the
+// writes with a handler of their own use internal clients.
+bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) {
+  return engine.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
+         spec.gather != Gather::pages && (spec.gather != Gather::by_handler || !spec.may_write());
+}
+
+// If the script or transaction publishes, its reply waits like that of PUBLISH.
+void run_publishing(Connection& connection, const Request& request) {
+  Outbox& outbox = connection.engine().outbox();
+  const uint64_t added = outbox.added_messages();
+  OutputBuffer out;
+  connection.run_here(request, out);
+  if (out.empty()) return;  // The reply is deferred.
+  if (outbox.added_messages() == added) return connection.replies().tail().append(out.view());
+  outbox.when_delivered(
+      [finish = connection.defer(Connection::Messages::behind_reply),
+       text = std::string(out.view()),
+       copies = outbox.needed_copies(request.quorums)](uint64_t, unsigned nodes) mutable {
+        finish([&](ReplyWriter& reply) {
+          if (nodes < copies) return reply.error(Outbox::kTooFewCopies);
+          reply.raw(text);
+        });
+      });
+}
+
+}  // namespace
+
+Dispatch run_keyless(Connection& connection, RequestRouter& router, const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  ShardEngine& engine = connection.engine();
+  ClientState& client = connection.client();
+  if (router.counts_receivers(spec)) return router.publish(request);
+  if (runs_script(spec) && engine.clustered() && !client.is_internal &&
+      engine.shard_cluster()->view()->has_one_leader()) {
+    return router.send_keyless_script(request);
+  }
+  if (connection.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
+    return Dispatch::stop;
+  }
+  const bool stops_moves = could_miss_moving_keys(engine, spec);
+  if (engine.clustered() && is_gathered(spec) && !stops_moves) [[unlikely]] {
+    if (spec.has(command_flag::kWrite)) client.written.note_everywhere();
+    reply_from_cluster(engine, request, &client, connection.defer());
+  } else if (spec.changes_unnamed_keys() || stops_moves) {
+    Request with_client = request;
+    with_client.client = &client;
+    router.run_over_shards(with_client, true);
+  } else if (may_publish(spec) && !client.is_internal && engine.clustered()) {
+    if (connection.replies().has_pending()) return Dispatch::stop;
+    run_publishing(connection, request);
+  } else {
+    connection.run_here(request);
+  }
+  return Dispatch::go_on;
+}
+
+}  // namespace quorate::redis

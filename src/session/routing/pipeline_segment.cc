@@ -1,0 +1,103 @@
+#include "session/routing/pipeline_segment.h"
+
+#include <algorithm>
+#include <string>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/dispatch/transactions/pending_replies.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/session/routing/restore_requests.h"
+
+#include "session/routing/destinations.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kSegmentRequestsMax = 512, kSegmentBytesMax = size_t{256} << 10;
+// A transaction costs about as much as this many batches of writes in sequence.
+constexpr size_t kBatchesPerTransaction = 3;
+
+std::span<const Request> leading_reads(std::span<const Request> requests) {
+  return {requests.begin(), std::ranges::find_if_not(requests, may_join_read_prefix)};
+}
+
+}  // namespace
+
+bool PipelineSegment::add(const Request& request) {
+  const size_t bytes = request_bytes_max(request);
+  const bool has_pieces = RestoreRequests::applies_to(engine_, request);
+  if (!may_join_prefix(request) || has_pieces || copies_.size() == kSegmentRequestsMax ||
+      copies_.encoded().size() + bytes > kSegmentBytesMax) {
+    return false;
+  }
+  copies_.add(request);
+  places_.push_back(&connection_->reserve_in_flight(bytes));
+  return true;
+}
+
+// Each attempt completes only a prefix of the requests that it tries, and wastes the work for the
+// rest. So the next attempt tries about twice as many as the last one has completed.
+runtime::Async<bool> PipelineSegment::run() {
+  copies_.seal();
+  std::vector<Request> requests;
+  requests.reserve(copies_.size());
+  for (size_t i = 0; i < copies_.size(); ++i) requests.push_back(copies_.request(i));
+  const bool has_several_groups = same_destination(requests).size() < requests.size();
+  size_t window = requests.size();
+  for (size_t next = 0; next < requests.size();) {
+    const Requests rest = Requests(requests).subspan(next);
+    std::vector<std::string> replies =
+        co_await run_prefix(rest.first(std::min(window, rest.size())));
+    if (replies.empty()) replies = co_await send_batch(same_destination(rest), next);
+    window = std::max(2 * replies.size(), window / 2);
+    for (const std::string& reply : replies) connection_->complete(*places_[next++], reply);
+  }
+  co_return has_several_groups;
+}
+
+PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) const {
+  const Destination first = leader_of(engine_, requests.front());
+  const auto goes_there = [&](const Request& one) { return leader_of(engine_, one) == first; };
+  return {requests.begin(), std::ranges::find_if_not(requests, goes_there)};
+}
+
+// Counts the batches that the requests need besides read_prefix(), up to kBatchesPerTransaction.
+size_t PipelineSegment::writing_batches(Requests requests) const {
+  for (size_t batches = 0;; ++batches) {
+    requests = requests.subspan(leading_reads(requests).size());
+    if (requests.empty() || batches == kBatchesPerTransaction) return batches;
+    requests = requests.subspan(same_destination(requests).size());
+  }
+}
+
+PrefixReplies PipelineSegment::run_prefix(Requests requests) {
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const bool is_stable = view.may_discard_writes() && !engine_.placement().is_changing();
+  if (is_stable && writing_batches(requests) == kBatchesPerTransaction) {
+    std::vector<std::string> replies =
+        co_await commit_prefix(engine_, requests, connection_->limits().reply_budget());
+    for (const Request& request : requests.first(replies.size())) {
+      if (request.spec->may_write())
+        connection_->client().written.note(WrittenSlots::kLeader, request.keys[0].slot);
+    }
+    co_return replies;
+  }
+  const Requests reads = leading_reads(requests);
+  if (!is_stable || reads.empty() || view.data_format() < cluster::kTransactionFormat) co_return {};
+  co_return co_await read_prefix(engine_, reads);
+}
+
+PrefixReplies PipelineSegment::send_batch(Requests requests, size_t first) {
+  PendingReplies replies(requests.size());
+  const auto pipeline = std::make_shared<Pipeline>(pipeline_, Pipeline::Receipts::wanted);
+  const Destination to = leader_of(engine_, requests.front());
+  if (to.node) engine_.statistics().forwarded_commands += requests.size();
+  for (size_t i = 0; i < requests.size(); ++i) {
+    pipeline->add(requests[i], to, {places_[first + i], replies.sink(i)});
+  }
+  pipeline->flush();
+  co_await replies.receive();
+  co_return std::move(replies.all());
+}
+
+}  // namespace quorate::redis

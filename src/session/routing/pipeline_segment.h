@@ -1,0 +1,53 @@
+// PipelineSegment runs consecutive requests of a connection that have keys in several groups, in
+// their order (docs/internals/cluster.md, "Pipelines").
+//
+// Waiting for each request would cost a round trip for each. So reads run at the same time and are
+// validated, and several writes run as one transaction (ordered_prefix.h). A request that these
+// leave out is sent to its leader like a single one, which can wait for its key and retry.
+//
+// Ownership: the RequestRouter owns it while it is filled, and then the shard's coroutines do.
+// Thread: the connection's shard.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/transactions/ordered_prefix.h"
+#include "quorate/session/connection/connection.h"
+
+#include "session/routing/pipeline.h"
+
+namespace quorate::redis {
+
+class PipelineSegment {
+ public:
+  PipelineSegment(Connection& connection, Pipeline& pipeline)
+      : connection_(connection.shared_from_this()),
+        engine_(connection.engine()),
+        pipeline_(pipeline) {}
+
+  // Returns false if the request must follow the segment instead.
+  bool add(const Request& request);
+  // Returns whether the requests had several destinations.
+  runtime::Async<bool> run();
+
+ private:
+  using Requests = std::span<const Request>;
+
+  Requests same_destination(Requests requests) const;
+  size_t writing_batches(Requests requests) const;
+  PrefixReplies run_prefix(Requests requests);
+  // `first` is the index of the first request in the segment.
+  PrefixReplies send_batch(Requests requests, size_t first);
+
+  const std::shared_ptr<Connection> connection_;
+  ShardEngine& engine_;
+  Pipeline& pipeline_;
+  RequestCopies copies_;
+  std::vector<PendingReply*> places_;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,174 @@
+// The part of ScriptRun for a script that must wait: it takes its locks, calls commands on other
+// shards and nodes, and commits as a distributed transaction.
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/transactions/keyspace_read.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/session/scripting/script_run.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+
+// The delay before a restart while a slot changes its leader.
+constexpr uint64_t kTryAgainUs = 100'000;
+constexpr unsigned kRestartsMax = 50;
+
+}  // namespace
+
+void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver, Ended ended) {
+  if (run->state_ != State::ended) {
+    run->copies_.add(run->request_);
+    run->copies_.seal();
+    run->request_ = run->copies_.request(0);
+  }
+  // It will begin again once it has its locks.
+  if (run->state_ == State::awaits_keys && !run->is_irrevocable() && !run->locked_by_caller_) {
+    run->drop_thread();
+  }
+  ShardEngine& engine = run->engine_;
+  engine.coroutines().start(send_reply(std::move(run), &receiver, std::move(ended)));
+}
+
+Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
+                                  Ended ended) {
+  std::string reply = co_await run->run_and_commit();
+  run->engine_.scheduler().after_turn(
+      *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
+}
+
+// Returns the client's reply. A commit that no node has applied is followed by another run.
+Async<std::string> ScriptRun::run_and_commit() {
+  using Outcome = TransactionCoordinator::Outcome;
+  for (unsigned restarts = 0;; ++restarts) {
+    const runtime::Status locked = co_await run_to_end();
+    if (busy_) set_busy(false);
+    if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
+    if (!locked) write_error(error_text(locked.error()));
+    // A lone node unlocks at once. The wait for the journal is left to send_reply().
+    if (has_all_slots()) driver_.end(is_irrevocable()).start();
+    if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
+    if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
+    if (reach() == Script::Reach::unknown) reach() = Script::Reach::declared;
+
+    const bool had_asked_for_retry = locked && prevent_retry();
+    if (receipt_) transaction_->decision().reply = reply_.view();
+    const Outcome outcome = co_await driver_.end();
+    if (outcome != Outcome::refused) {
+      monitored_calls_.show(engine_);
+      engine_.subscriptions().deliver();
+    }
+    if (outcome != Outcome::refused || restarts == kRestartsMax ||
+        (receipt_ && !receipt_->may_run(engine_))) {
+      if (outcome == Outcome::refused && had_asked_for_retry) co_return std::string(kNothingDone);
+      co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
+    }
+
+    co_await runtime::delay(engine_.loop(), kTryAgainUs);
+    co_await start_over();
+  }
+}
+
+// Resumes the script whenever it has what it waits for. Fails if it cannot get its locks.
+Async<runtime::Status> ScriptRun::run_to_end() {
+  std::string reply;  // The script resumes with a view of it.
+  while (state_ != State::ended) {
+    if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
+      runtime::Status locked = co_await lock();
+      if (!locked) co_return locked;
+    }
+    const bool lacks_script_lock =
+        transaction_ != nullptr && !has_script_lock_ && needs_script_lock();
+    if (state_ != State::awaits_reply && lacks_script_lock && !is_irrevocable()) {
+      co_await start_over();
+      continue;
+    }
+    if (thread_ == nullptr) {
+      begin();
+    } else if (state_ == State::awaits_slice) {
+      co_await await_slice();
+    } else {
+      auto replying = state_ == State::awaits_reply ? deferred_reply() : call_elsewhere();
+      reply = co_await replying;
+      call_reply_ = reply;
+    }
+    state_ = State::runnable;
+    run();
+  }
+  co_return runtime::Status();
+}
+
+bool ScriptRun::call_leaves_shard() const {
+  if (call_.size() == 0) return false;
+  const auto is_here = [&](const object::Key& key) {
+    return engine_.store().shape().owns(key.slot);
+  };
+  const auto keys = call_.request(0).keys;
+  return keys.empty() || !std::ranges::all_of(keys, is_here);
+}
+
+Async<runtime::Status> ScriptRun::lock() {
+  // A script that only met a locked key of this shard, or ran for long, need not lock all slots of
+  // a lone node in its next run.
+  const bool is_alone = !engine_.clustered();
+  if (is_alone && engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
+  has_script_lock_ = is_alone || needs_script_lock();
+  const uint16_t stored_db = engine_.databases().stored(db_);
+  // Without a speculation nothing else held a lock, so this is still the script's first turn.
+  const std::optional<uint64_t> mark = std::exchange(unlocked_since_, std::nullopt);
+  runtime::Status status = co_await driver_.lock({.keys = request_.keys,
+                                                  .any_keys = has_script_lock_,
+                                                  .request = &request_,
+                                                  .changes_since = mark});
+  db_ = engine_.databases().shown(stored_db);  // SWAPDB may have come first.
+  if (transaction_ == nullptr) co_return status;
+  transaction_->decision().receipt = receipt_;
+  if (is_irrevocable()) transaction_->note_change();
+  co_return status;
+}
+
+// Aborts the transaction, to take the script lock or because a slot has changed its leader.
+Async<void> ScriptRun::start_over() {
+  drop_thread();
+  state_ = State::awaits_keys;
+  effects_ = Effects::none;
+  driver_.refuse_commit();
+  co_await driver_.end();
+}
+
+Async<std::string> ScriptRun::call_elsewhere() {
+  QUORATE_ASSERT(state_ == State::awaits_keys && has_locks());
+  const Request& call = call_.request(0);
+  if (engine_.placement().is_changing()) {
+    if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
+    const runtime::Status prepared = co_await engine_.key_mover().prepare_call(call);
+    if (!prepared) driver_.refuse_commit();
+    if (!prepared) co_return error_reply(prepared.error());
+  }
+  call_.follow_rules(engine_.placement());
+  const bool may_commit_round =
+      transaction_ != nullptr && is_gathered(*call.spec) && !transaction_->commits_once() &&
+      !can_read_keyspace(engine_, *call.spec) && transaction_->has_uncommitted_effects();
+  if (call.spec->may_write() || may_commit_round) note(Effects::irrevocable);
+  LockedCommands commands(engine_, driver_, true);
+  co_return co_await commands.run(call);
+}
+
+Async<std::string> ScriptRun::deferred_reply() {
+  QUORATE_ASSERT(state_ == State::awaits_reply && deferred_reply_.has_value());
+  const runtime::Future<std::string>& reply = *deferred_reply_;
+  co_return co_await reply;
+}
+
+}  // namespace quorate::redis

@@ -1,3 +1,5 @@
+// The checks before a command may use its keys (admission.h). A slot is *settled* once its leader
+// has every acknowledged change (settled_slots.h). A *loose* write needs no majority.
 #include "quorate/coordinator/admission.h"
 
 #include <algorithm>
@@ -19,8 +21,8 @@ namespace {
 
 using runtime::ErrorCode;
 
-// A gap between turns of this length counts as a pause. A shard runs a turn at least every 100 ms,
-// and no node takes over sooner than this.
+// The process counts as paused if this much time lies between two passes of the event loop. A
+// running shard makes a pass at least every 100 ms, and no other node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 constexpr std::string_view kAwaitsElection = "the last write of the key is waiting for an election";
 
@@ -135,7 +137,8 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
       parts_.reads.two_copies_are_quorum() && replicator.has_delivered_earlier_incarnations();
   if (keeps_copies && !replicator.has_pending_changes(slot)) return true;
   if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
-  // A changing collection is read locally anyway, because no two replicas may ever agree on it.
+  // The slot may have uncommitted changes. A collection is read locally even so, because a quorum
+  // read of one that keeps changing may never find two replicas that agree.
   return (keeps_copies && wanted == Certainty::to_read_after_commit) || is_collection(key);
 }
 
@@ -401,16 +404,18 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
 }
 
-// Whether this follower leaves the read to the leader. A quorum read here could merge changes,
-// which would end its read lease, and may never reach agreement on a changing collection.
+// Whether this follower leaves the read to the leader instead of running a quorum read. It does if
+// it has a read lease, which merging another replica's changes would end. It also does for a
+// collection, because the replicas may never agree on one that keeps changing.
 bool Admission::belongs_to_leader(const Ticket& ticket, const object::Key& key) const {
   const ReadLeaseHolder& leases = parts_.replica_reads.leases();
   return leases.usable() && ticket.own.empty() && !view_->self_leads(key.slot) &&
          (leases.has_lease_from_leader(key.slot) || is_collection(key));
 }
 
-// Makes the read of a collection wait for a lease or a barrier in place of a quorum read, because
-// the replicas may never agree on a collection that keeps changing.
+// Avoids the quorum read of a collection, because the replicas may never agree on one that keeps
+// changing. The command waits instead until the slot is settled, and then relies on the lease or on
+// confirm_term(). Returns false if that is not possible.
 bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
@@ -465,7 +470,8 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
                               at.generation != settled.generation(slot);
     at.reads_all = false;  // a healthy replica may be gone by now
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
-    // Let the client retry, because replicas withhold uncommitted keys during an election.
+    // If enough replicas are healthy, the read has probably failed because they withhold
+    // uncommitted keys during an election. Tell the client to retry.
     const bool may_be_in_election = view_->has_strict_writes() && agreed.error().errno_value == 0 &&
                                     ticket->own.empty() && view_->healthy_replicas(slot) >= read;
     if (may_be_in_election) agreed = try_again("the replicas of the key do not agree yet");
@@ -481,12 +487,14 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
     return std::min(wanted.read, static_cast<unsigned>(view_->stand_ins(at.key).size()));
   }
   if (!ticket.changes() || parts_.settled.settled(at.key.slot)) return wanted.read;
-  // A client that lowers only W wants to write during a partition, so R is lowered too.
+  // The rest is for a write to a slot that is not settled. If the client has lowered only W, it
+  // wants to write during a partition, so R is lowered too.
   const unsigned healthy = view_->healthy_replicas(at.key.slot);
   const bool lowers_read = ticket.own.read == 0 && wanted.write < view_->quorum().write;
   const unsigned reachable = at.reads_all ? std::max(wanted.write, healthy) : wanted.write;
   const unsigned enough = lowers_read ? std::min(wanted.read, reachable) : wanted.read;
-  // Read from all healthy replicas, because only the previous leader may have its last changes.
+  // The first attempt reads from all healthy replicas, because the previous leader may have the
+  // only copy of its last changes.
   return at.reads_all ? std::max(healthy, enough) : enough;
 }
 
@@ -498,8 +506,9 @@ bool Admission::lacks_term(const Ticket& ticket, const object::Key& key) const {
              Durability::strict;
 }
 
-// Whether the command is refused because an undecided transaction has locked the key. Quorums that
-// need not overlap promise no isolation, so they ignore the lock and stay available.
+// Whether the command is refused because an undecided transaction has locked the key. A command
+// whose quorums need not overlap (such as R + W <= N) is promised no isolation, so it ignores the
+// lock and stays available.
 bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) const {
   if (!has_intent(key) || view_->conflict_policies().sloppy(key.name)) return false;
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
@@ -523,7 +532,8 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
 
 // Whether the command must be refused because the local copy cannot be trusted. That is so if an
 // election may discard a change of the key, or if this replica may have lost one or has yet to
-// fetch it after a move. Quorums that need not overlap accept such a copy.
+// fetch it after a move. A command whose quorums need not overlap (such as R + W <= N) may accept
+// such a copy.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   const bool overlaps =

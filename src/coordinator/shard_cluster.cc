@@ -38,9 +38,10 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
-// How long a move waits for replicas to acknowledge the changes made under the old ring. A replica
-// with uncommitted changes refuses them until the handover ends, so the wait has a limit if writes
-// need a majority: those have committed without that replica, or not at all.
+// How long a change of the ring waits for replicas to acknowledge the changes made under the old
+// ring. If writes need a majority, the wait is limited, because a replica with uncommitted changes
+// refuses them until the new ring is in use. That is safe: each such write has committed without
+// that replica, or not at all.
 uint64_t delivery_timeout_us(const ClusterView& view) {
   constexpr uint64_t kStrictTimeoutUs = 3'000'000;
   return view.may_discard_writes() ? kStrictTimeoutUs : UINT64_MAX;
@@ -282,7 +283,8 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
     }
     for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
       if (node.healthy()) {
-        // A node that shuts down cleanly still responds to the remaining calls.
+        // The node has become unhealthy. Its connection stays open, because a node that shuts down
+        // cleanly still responds to the remaining calls.
         calls->give_up_on(node.id);
       } else if (!has_young_link(calls->links(), node.id, now_us)) {
         calls->links().renew(node.id);
@@ -299,7 +301,8 @@ void ShardCluster::note_restore(runtime::Task synced) {
 
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
   if (alone_) return {};
-  // With R = 1, only the leader can serve a consistent read, because it knows the writes in flight.
+  // Any replica may serve a read, unless R = 1 and R + W > N. Such a read must be consistent
+  // without asking another replica, and only the leader knows which writes are in flight.
   const cluster::Quorum wanted = own.in(view_->quorum());
   const bool anywhere = wanted.read > 1 || wanted.read + wanted.write <= wanted.replicas;
   if (access == Access::read && anywhere && view_->self_is_alive()) {
@@ -333,7 +336,8 @@ void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
   elections_->confirm_read(slots, admission_.leased_slots(now_us), std::move(done));
 }
 
-// A key of another shard is tried here: only that shard knows its leases, and it can refuse.
+// For a key of another shard, this assumes that there is a read lease. Only that shard knows its
+// leases, and it can still refuse the read.
 bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
                                    QuorumChoice own) const {
   const ReadLeaseHolder& leases = replica_reads_.leases();
@@ -343,9 +347,10 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
          (reads_string && !leases.has_lease_from_leader(key.slot));
 }
 
-// Reports changes of this shard's liveness. A shard is `returning` only until its first catch-up
-// ends, so a later member does not cost it the leadership. A new node is `returning` only once it
-// has fetched data, so that an empty cluster does not change its leaders needlessly.
+// Reports changes of this shard's liveness. A shard is `returning`, and so yields the leadership to
+// others, while it catches up. Only its first catch-up counts, so that it keeps leading when
+// another member joins. A new node counts as `returning` only once it has fetched data, so that an
+// empty cluster does not change its leaders needlessly.
 void ShardCluster::report_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
@@ -396,7 +401,7 @@ std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Pla
 }
 
 // Catches up on the slot, so that writes need no quorum read. It pulls from every healthy replica,
-// because any of them may have loose writes, which needed no majority.
+// because any of them may have the only copy of a write whose W was no majority.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (!settles_) return;
   const auto replicas = view_->preference_list(slot);
@@ -413,7 +418,8 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   puller_.pull(slot, std::move(others), std::move(done));
 }
 
-// One source is enough, because SlotSweep has checked that every replica has this node's changes.
+// The slot is pulled from only one replica, because SlotSweep has checked that every replica has
+// this node's changes.
 void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = scheduler_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));
@@ -455,7 +461,8 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
       view_->watermarks()->has_forgotten(peer.last_seen_watermark)) {
     return runtime::fail("it has seen a later state of this node than the data directory has");
   }
-  // A removed member may know only rings that are no longer in use.
+  // Refuse a member that is being removed, because it may know only rings that are no longer in
+  // use.
   if (view_->member(view_->find(peer.node)).is_given_up) {
     return runtime::fail("it is being removed from this cluster");
   }

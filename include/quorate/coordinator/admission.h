@@ -51,9 +51,9 @@ class Admission {
  public:
   enum class Need : uint8_t {
     read,
-    // A write needs no quorum read if this node has every acknowledged change of the slot, because
-    // its commit proves that the term is still the latest. A command that may change nothing gets
-    // no such proof, so it needs read_and_change.
+    // `change` is for a command that always writes. It needs no quorum read if this node has every
+    // acknowledged change of the slot, because its commit proves that this node still leads. A
+    // command that may write nothing gets no such proof, so it needs `read_and_change`.
     change,
     read_and_change,
   };
@@ -61,7 +61,8 @@ class Admission {
   // includes the previous ones. At a follower, a read lease gives all levels except to_change.
   enum class Certainty : uint8_t {
     to_change,  // This node has every acknowledged change of the slot (it is settled).
-    // It also has a lease on the slot. The reply must wait for the commit if shows_uncommitted().
+    // This node also has a lease on the slot. If shows_uncommitted() is true, the reply must wait
+    // for the commit.
     to_read_after_commit,
     // In addition, the slot has no uncommitted change, or the key is a collection.
     to_read,
@@ -87,15 +88,16 @@ class Admission {
   // REQUIRES: the parts outlive it.
   explicit Admission(Parts parts);
 
-  // REQUIRES: this precedes all other calls, and the parts get the view only afterwards, because
-  // they may wake waiting commands. The caller then calls send_window().resume().
+  // REQUIRES: this precedes all other calls. Give each view to this object first and then to the
+  // parts, because they may wake waiting commands. Finally call send_window().resume().
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   SendWindowQueue& send_window() { return send_window_; }
   // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
   // Call it when requests have arrived, so that leases are checked against a later time.
   void on_requests_arrived() { now_us_ = 0; }
-  // After a pause of the process that may have allowed a failover, marks all slots unsettled.
+  // Detects a pause of the process that was long enough for a failover. The node must then confirm
+  // its terms and catch up again (settled_slots.h) before it trusts its own copies.
   void check_for_pause();
   uint64_t pauses() const { return pauses_; }
   void end_turn();
@@ -113,12 +115,14 @@ class Admission {
   // Whether a write must wait, so that the key never has uncommitted changes of both kinds: strict
   // ones, which need a majority, and loose ones, which do not.
   bool meets_other_kind(const object::Key& key, QuorumChoice own);
-  // Returns true if a transaction that has locked keys in these slots may change them in this turn.
+  // Whether a transaction that has locked keys in these slots may change them now. This node must
+  // lead the slots, have all their acknowledged changes, and reach W replicas.
   bool rely_on(std::span<const uint16_t> slots);
 
   // Whether the local copy of the key is known to be current, without a quorum read.
   bool is_current(const object::Key& key, Certainty wanted) const;
-  // Whether no other node can have committed a change of the slot since the requests arrived.
+  // Whether this node has a leader lease on the slot and has caught up, so that no other node can
+  // have committed a change since the current requests arrived.
   bool has_lease(uint16_t slot) const;
   // Returns the slots on which this node has a leader lease at that time, and needs no quorum read.
   object::SlotSet leased_slots(uint64_t now_us) const;
@@ -127,9 +131,9 @@ class Admission {
   // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncommitted(const object::Key& key) const;
 
-  // Succeeds if this shard has every acknowledged key of its share of the slots. The error code is
-  // `unsettled` if it is still catching up. If too few replicas are healthy for that, a connection
-  // that has lowered R may still read the local keys.
+  // Succeeds if this shard has every acknowledged key of those `slots` that it owns. The error code
+  // is `unsettled` while it is still catching up. If too few replicas are healthy for a catch-up,
+  // it succeeds anyway for a connection whose lowered R they satisfy.
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
       "the coordinator of some slots is still catching up with their replicas";

@@ -68,8 +68,8 @@ class ShardCluster final : private cluster::PeerDirectory {
     // Called when the connection to a node has ended, or when the node has open requests and sends
     // nothing. It is called repeatedly while that lasts.
     std::function<void(const object::NodeId& node)> on_silent = {};
-    // Called when the shard has caught up after its start (alive), cannot store changes (impaired),
-    // or can again.
+    // Called when the shard's liveness changes: to `alive` once it has caught up after its start,
+    // to `impaired` when it cannot store changes, and back when it can again.
     std::function<void(cluster::Liveness)> on_liveness = {};
     // Called when the shard has won the election of that round.
     std::function<void(uint64_t round)> on_elected = {};
@@ -104,8 +104,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Whether every shard of this node has caught up since it started or joined, and is a full voter.
   // From then on the cluster survives the loss of any one other node.
   bool has_joined() const { return joining_shards_->load(std::memory_order_relaxed) == 0; }
-  // A node that has started stays `returning` while it builds its search indexes, so that other
-  // replicas keep answering for its slots.
+  // Says whether the node is building its search indexes. After a start, its liveness stays
+  // `returning` until they are built, so that other replicas keep answering for its slots.
   void set_builds_indexes(bool builds) { builds_indexes_ = builds; }
 
   // Returns the node that should run a request for the slot, or nothing if that is this node.
@@ -113,8 +113,9 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Does the same for a request on one key, which may have stand-ins (ClusterView::stand_ins).
   std::optional<object::NodeId> route(const object::Key& key, Access access,
                                       QuorumChoice own) const;
-  // Whether a read of the key should be tried at this node, if it is a replica, before the leader.
-  // Without a read lease that pays only for strings, whose quorum read is cheap.
+  // Whether a read of the key should be tried at this node, if it is a replica, instead of going
+  // straight to the leader. Without a read lease that is worthwhile only for strings, whose quorum
+  // read is cheap.
   bool prefers_replica(const object::Key& key, bool reads_string, QuorumChoice own) const;
   bool seems_healthy(const object::NodeId& node) const { return view_->is_healthy(node); }
   // Whether the node responds to requests, even if it cannot store changes.
@@ -229,7 +230,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   const std::function<void(cluster::Liveness)> on_liveness_;
   const std::shared_ptr<std::atomic<unsigned>> joining_shards_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
-  // Call on_liveness when the catch-up ends, even if the liveness is unchanged.
+  // If set, on_liveness_ is called when the catch-up ends, even if the liveness is unchanged.
   bool reports_catching_up_ = false;
   // The shard has fetched what the other members had when this node started or joined.
   bool caught_up_ = false;
@@ -239,8 +240,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   bool linked_ = false;  // Another region replicates with this one.
   LinkedRegions* regions_ = nullptr;
   uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may still bring changes.
-  // The last turn with changes before the ring last changed, and before this node last lost the
-  // leadership of a slot.
+  // `turn_of_ring_` is the last turn with changes before the latest change of the ring.
+  // `turn_of_loss_` is the last one before this node last lost the leadership of a slot.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;

@@ -22,8 +22,9 @@ constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
 
-// Whether the candidate has missed a term whose leader has not voted yet. That vote is worth
-// waiting for, because only that leader has the receipts of the term before its own.
+// Whether the candidate (the first vote) has missed a term whose leader has not voted yet. That
+// vote is worth waiting for, because only that leader has the receipts (receipts.h) of the term
+// before its own.
 bool lacks_later_leader(const std::vector<Vote>& votes) {
   return std::ranges::any_of(votes, [&votes](const Vote& vote) {
     const Ballot& term = vote.hard_state.installed;
@@ -32,8 +33,8 @@ bool lacks_later_leader(const std::vector<Vote>& votes) {
   });
 }
 
-// Returns the replicas of the group's slots in ascending order. They include learners, because
-// those may have copied changes that a rollback undoes.
+// Returns the replicas of the group's slots in ascending order, for a rollback to quarantine
+// (storage::Rollback). Learners are included, because they too may have copied undone changes.
 std::vector<NodeId> holders_of(const ElectionParts& parts) {
   std::set<NodeId> holders;
   parts.slots().for_each([&](uint16_t slot) {
@@ -68,7 +69,8 @@ Async<Attempt> Candidate::run_election(uint64_t since_us) {
     if (!found) co_return std::unexpected(found.error());
     predecessors = *std::move(found);
     inheritance_.amend(probe.granted, *predecessors);
-    // Exceed the ballots of the groups that this one replaces, because ballots order rollbacks.
+    // The ballot must exceed those of the predecessors, because a replica rejects turns whose
+    // ballot is below that of its last storage::Rollback.
     for (const Inheritance::Predecessor& of : *predecessors) {
       if (of.source)
         probe.highest_round = std::max(probe.highest_round, of.source->hard_state.promised.round);
@@ -140,7 +142,8 @@ Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t timeout_us) {
   co_return *result;
 }
 
-// `has_majority` is also set if all responses have come without one.
+// Sends the request to the nodes, and collects the granted votes in `poll`. Sets `has_all` when all
+// calls have ended, and `has_majority` then or as soon as a majority has granted its votes.
 void Candidate::request_votes(const VoteRequest& request, const std::vector<NodeId>& nodes,
                               const std::shared_ptr<Poll>& poll,
                               const runtime::Future<bool>& has_majority,
@@ -163,7 +166,8 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
 
 Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   TailRepair::Task task{ballot, plan.adopted, plan.sources, plan.discards_from};
-  // A damaged voter refuses pulls until it is asked for its tail, so ask each for an empty one.
+  // The sources may be damaged, and a damaged voter refuses pulls until it gets a ShareRequest.
+  // Adopting an empty tail from each source sends that request.
   if (plan.is_unverified) {
     for (const NodeId& source : plan.sources) task.adopted.push_back({source, {}, {}});
   }
@@ -183,7 +187,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   QUORATE_ASSERT(parts_.hard_state().promised == task.ballot && parts_.tail.is_frozen());
   if (!plan.adopted.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
-  // This replica may still have a source in quarantine. A Transfer admits its changes anyway.
+  // Some sources may be in quarantine (storage::Rollback), so that this replica would refuse their
+  // changes. A Transfer makes it accept them.
   const bool has_quarantine = !parts_.history().rollback.quarantined.empty();
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     exclusive.emplace(recovery_, task.sources);
@@ -202,7 +207,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   status = co_await repair_.pull(parts_.slots(), task.sources);
   if (!status || !plan.rolls_back_to) co_return status;
 
-  // A rollback needs exactly the state that the source voted with, so check that it is unchanged.
+  // A rollback returns the group to the state that the source reported in its vote. Fail unless the
+  // source is still at that position, and has exactly the turns up to it (is_whole).
   storage::Position position{parts_.hard_state().installed, parts_.history().turn};
   bool is_whole = parts_.history().is_whole;
   if (!plan.sources.empty()) {
@@ -217,7 +223,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
 
 void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
   QUORATE_ASSERT(parts_.hard_state().promised == ballot && parts_.hard_state().installed < ballot);
-  // Discarded keys stay in the tail, because a rival election may still adopt their changes.
+  // Keep the discarded keys in the tail (tail.h) if another voter may still have their changes,
+  // because a rival candidate could adopt those until this term is established.
   parts_.tail.resolve(ballot, plan.is_discard_final ? std::string() : parts_.tail.encoded());
   parts_.shard.store().update_intents(plan.records);
   storage::HardState hard_state = parts_.hard_state();

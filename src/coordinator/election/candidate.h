@@ -37,10 +37,11 @@ class Candidate {
         divergence_(divergence),
         inheritance_(parts, repair, recovery, divergence) {}
 
-  // Makes one attempt to win, and returns the plan that it has carried out. `since_us` is when the
-  // first attempt began.
+  // Makes one attempt to win the election, and returns the plan that it has carried out. `since_us`
+  // is when the first attempt began.
   runtime::Async<runtime::Result<ElectionPlan>> run_election(uint64_t since_us);
-  // Whether the last attempt has failed because only an absent voter may have some changes.
+  // Whether the last attempt has failed because it needs an absent voter, which may have the only
+  // copy of committed changes.
   bool awaits_absent_voter() const { return awaits_absent_voter_; }
   uint64_t rollbacks() const { return rollbacks_; }
 

@@ -20,8 +20,9 @@ using object::SlotSet;
 using runtime::Async;
 using runtime::Status;
 
-// Returns the slots that may have changed after `end`. The last turn of each slot is known only
-// within the installed term, so all slots are suspect if that term is later than `end`, or missing.
+// Returns the slots that may have changed after `end`, the last turn that a rollback has kept. The
+// replica records each slot's last turn only for its installed term, so it returns all slots if it
+// has no such term, or one later than that of `end`.
 SlotSet Divergence::suspects(const storage::Position& end) const {
   const Ballot& term = parts_.hard_state().installed;
   if (term == Ballot() || term > end.term) return parts_.slots();

@@ -1,6 +1,7 @@
-// Divergence does the job of Raft's log truncation after a rollback. It drops the slots in which
-// this replica has changes that the group has undone, so that a later pull fetches them afresh
-// (docs/internals/consensus.md, "Rollbacks"). Thread: the shard's.
+// Divergence does the job of Raft's log truncation after a *rollback*, an election that undoes
+// unsynced commits because a majority has lost power. It drops the slots in which this replica has
+// undone changes, so that a later pull fetches them afresh (docs/internals/consensus.md,
+// "Rollbacks"). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -18,10 +19,10 @@ class Divergence {
   Divergence(const ElectionParts& parts, ReplicaRecovery& recovery)
       : parts_(parts), recovery_(recovery) {}
 
-  // Drops those of `slots` that are damaged, or that may have changed after `end` and have a change
-  // that `source` lacks. It erases the transaction records of all `slots`, which the new leader
-  // sends again. REQUIRES: the source has every change that is kept, and a
-  // ReplicaRecovery::Transfer keeps other changes away.
+  // Drops each of `slots` that is damaged, or that has a change which `source` lacks. Only slots
+  // that may have changed after `end`, the last turn that the rollback kept, are compared. It also
+  // erases the transaction records of all `slots`, which the new leader sends again. REQUIRES: the
+  // source has every change that is kept, and a ReplicaRecovery::Transfer blocks all other changes.
   runtime::Async<runtime::Status> drop(object::SlotSet slots, object::NodeId source,
                                        storage::Position end);
   // The number of slots that were dropped since the process started.

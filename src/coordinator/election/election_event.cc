@@ -9,7 +9,8 @@
 namespace quorate::coordinator {
 namespace {
 
-// A failure is detected within this time, so a longer silence means that the group was idle.
+// A leader's failure is detected within this time. If its last turn is older, the group was idle,
+// and the reported outage does not count from that turn.
 constexpr uint64_t kFailureDetectionUsMax = 3'000'000;
 
 std::string reason_for(const cluster::ClusterView& view, const Candidature& candidature) {

@@ -42,8 +42,9 @@ struct Vote {
   bool has_tail = false;
   std::string tail;          // the uncommitted keys; not in a pre-vote
   ReceiptLog receipts = {};  // not in a pre-vote
-  // The records of two-phase commit in the group's slots, as updates of IntentTable: the
-  // uncommitted outcomes, and all others. A pre-vote has neither.
+  // The records of two-phase commit in the group's slots, encoded as updates of IntentTable.
+  // `tail_records` has the uncommitted outcomes, and `records` has all others. A pre-vote has
+  // neither.
   std::string tail_records = {}, records = {};
   // The next two fields were added in data format 12.
   storage::Memory memory = storage::Memory::intact;
@@ -75,8 +76,9 @@ struct VoteRequest {
   void fields(this auto& self, auto& io) { io(self.ballot, self.is_closing); }
 };
 
-// Asks for permission to fetch the receiver's uncommitted keys, which the sender has added to its
-// own tail. The response is true if it may, and the receiver has every committed change of `slots`.
+// Asks for permission to fetch the receiver's uncommitted keys (tail.h), which the sender has
+// already marked as uncommitted in its own tail. The response is true if the sender may fetch them,
+// and the receiver has every committed change of `slots`.
 struct ShareRequest {
   static constexpr auto kKind = ElectionKind::share;
   using Response = bool;
@@ -111,7 +113,8 @@ struct InstallRequest {
 
   void fields(this auto& self, auto& io) {
     Ballot unused;
-    // The constant tells release 0.14.0 that the leader has every committed change.
+    // Release 0.14.0 reads the last byte as a flag that the leader has every committed change. That
+    // is always true, so the byte is constant.
     io(self.term, unused, wire::up_to(self.stage, Stage::established), self.committed, self.tail,
        self.last_turn, self.records, wire::unused("\1"));
     if (io.has_more(self.rollback != storage::Rollback())) io(self.rollback);
@@ -146,7 +149,8 @@ struct ReceiptRequest {
   }
 };
 
-// A node that is no voter asks the leader for its term, which forwarded batches have to name.
+// A node outside the group asks the leader for its term, because each batch of requests that it
+// forwards must name that term (receipts.h).
 struct TermRequest : wire::Nothing {
   static constexpr auto kKind = ElectionKind::term;
   struct Response {
@@ -167,8 +171,9 @@ struct BarrierRequest {
   void fields(this auto& self, auto& io) { io(self.term); }
 };
 
-// Tells or asks a voter whether its group is closed (since data format 13). The Vote is granted if
-// the voter has the group's final state, and then has the transaction records of `slots`.
+// Tells a voter that its group is closed, or asks whether it is (inheritance.h; since data format
+// 13). The Vote is granted if the voter has exactly what the group has committed, and then carries
+// the transaction records of `slots`.
 struct ClosureRequest {
   static constexpr auto kKind = ElectionKind::closure;
   using Response = Vote;
@@ -179,15 +184,17 @@ struct ClosureRequest {
   void fields(this auto& self, auto& io) { io(self.closed, self.slots); }
 };
 
-// The header of Raft's AppendEntries. A request of PeerService::replicate_turn has one for each
-// group that the turn has changed, and then a ChangeMessage. A byte before each says which follows.
+// TurnHeader is the header of Raft's AppendEntries. A request of PeerService::replicate_turn has
+// one for each group that the turn has changed, and then a ChangeMessage. kTurnHeaderFollows
+// precedes each header, and kTurnHeadersEnd follows the last.
 inline constexpr char kTurnHeaderFollows = 1, kTurnHeadersEnd = 0;
 struct TurnHeader {
   // The term's last committed turn. It comes first, so that it can be updated for a retry.
   uint64_t committed = 0;
   Ballot ballot;
   uint64_t turn = 0, previous = 0;  // this turn, and the term's turn before it or 0
-  // The turn's keys for the receiver's tail, unless leader and receiver are already a majority.
+  // The keys that the turn changes, which the receiver tracks as uncommitted (tail.h). They are
+  // omitted if the leader and the receiver are already a majority.
   std::optional<std::string_view> keys;
   std::string_view receipts = {};  // the sections of receipt_log.h
   std::string_view records = {};   // the updates of IntentTable

@@ -1,4 +1,6 @@
-// ElectionParts are the objects that the classes of one group's elections use. Thread: the shard's.
+// ElectionParts and ShardElectionParts bundle the objects that the election classes use, for one
+// group of slots and for the whole shard. A *turn* is Raft's log entry, and a *move* is a change of
+// the ring, which replaces all groups. Thread: the shard's.
 #pragma once
 
 #include <algorithm>
@@ -30,13 +32,13 @@ class ElectionHost {
   virtual void on_role_changed(const object::SlotSet& slots) = 0;
   // The empty turn by which Group::doubt_term() confirms the term has committed or failed.
   virtual void on_doubt_resolved() = 0;
-  // A majority has promised this node's ballot of that round.
+  // This node has won an election: a majority has promised its ballot with this round number.
   virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
   virtual void on_installed(const object::NodeId& voter) = 0;
   // Keys of the slot were replaced by another replica's, to discard uncommitted changes.
   virtual void on_replaced(uint16_t slot) = 0;
-  // Merges a repair in one turn, as ChangeIntake::apply_whole() does.
+  // Merges keys that were fetched from another replica, atomically (ChangeIntake::apply_whole()).
   virtual void apply_whole(const object::NodeId& from, std::string_view batch,
                            std::move_only_function<bool()> accept,
                            std::move_only_function<void(repair::ReplicaAccess::Applied)> done,
@@ -69,7 +71,8 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  // Whether an election may discard uncommitted writes, in the current groups or in closing ones.
+  // Whether an election may discard uncommitted writes. It may if W is a majority and N > 1, either
+  // now or in the old groups that a move is replacing.
   bool may_discard_writes() const {
     if (view == nullptr) return false;
     const cluster::Quorum& before = view->source_quorum();
@@ -78,7 +81,8 @@ struct ShardElectionParts {
   }
   // Returns the voters of a current or closing group, in ascending order, and otherwise none.
   std::vector<object::NodeId> voters_of(uint64_t group) const;
-  // Sends a request, perhaps to this node. `timeout_us` counts while the node is healthy.
+  // Sends a request, perhaps to this node. The call fails after `timeout_us`, or as soon as the
+  // node is no longer healthy.
   template <class Request>
   void call(const object::NodeId& node, uint64_t group, Request request, uint64_t timeout_us,
             auto done) const {
@@ -128,7 +132,8 @@ struct ElectionParts {
     return static_cast<size_t>(
         std::ranges::count_if(nodes, [this](const object::NodeId& node) { return remains(node); }));
   }
-  // A node of a cluster with several leaders has dozens of groups, so it logs them at debug level.
+  // The level at which elections are logged. It is debug in a cluster with several leaders, because
+  // each node then has dozens of groups.
   spdlog::level::level_enum log_level() const {
     return view().has_one_leader() ? spdlog::level::info : spdlog::level::debug;
   }
@@ -138,8 +143,9 @@ struct ElectionParts {
   // The quorum size. If the data of most voters counts as lost, all remaining voters are a quorum,
   // so that the slots can still move to new replicas.
   size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
-  // Whether this replica may promise ballots, install terms and accept turns. In a new group it may
-  // do so only once its old groups with the same slots are closed.
+  // Whether this replica may promise ballots, install terms and accept turns. In a group that a
+  // move has created, it must first know that its old groups with these slots have held their last
+  // election (Phase::closed).
   bool takes_part() const;
   // The node that the view names as the group's leader, or null.
   const object::NodeId* chosen_node() const;

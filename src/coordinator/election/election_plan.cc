@@ -1,3 +1,6 @@
+// The rules by which a new leader adopts or discards each voter's *tail*, its keys with uncommitted
+// changes (tail.h). A replica discards a tail by overwriting those keys with another replica's. An
+// *intact* voter has lost no data to a power cut or to damage (storage::Memory).
 #include "coordinator/election/election_plan.h"
 
 #include <algorithm>
@@ -42,8 +45,10 @@ class Planner {
     latest_ = std::max(latest_, last_);
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
-    // A tail whose receipts a restart has lost is discarded if the other voters suffice. But the
-    // candidate keeps its own while others may have a tail, because it may have to replace theirs.
+    // A voter that has restarted has lost the receipts (receipts.h) of its tail, so retries of
+    // those writes could not be deduplicated. Such tails are discarded if the other voters suffice
+    // for a plan. The candidate's own is discarded only if no other voter can have a tail, because
+    // the candidate may be the only source for overwriting theirs.
     const bool has_source = !has_forgotten_tail(own_) || has_only_tail();
     discards_forgotten_tails_ =
         has_source && others.size() >= majority() && check(others).has_value();
@@ -59,8 +64,9 @@ class Planner {
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
     if (all_.size() < electorate_.voters) return std::unexpected(enough.error());
-    // All voters have responded, so go on even though committed changes may be missing. If each has
-    // changes to discard, trust the one with the latest tail.
+    // All voters have responded, so go on even though committed changes may be missing. If every
+    // voter has changes to discard, none could serve as a source, so keep those of the voter with
+    // the latest tail.
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
       trusted_ = std::ranges::max(all_, {}, [this](const Vote* vote) {
@@ -85,8 +91,9 @@ class Planner {
   }
 
   // Plans a rollback after a majority has lost power: the group returns to the longest gapless
-  // state that a voter has of the last term. That state has every synced commit if the previous
-  // leader's state is gapless too, or if a majority has no later turn. Otherwise there is no plan.
+  // prefix of the last term that a voter has. That prefix must include every synced commit. It does
+  // if the previous leader has a gapless prefix too, or if a majority has no later turn. Otherwise
+  // this returns nothing.
   std::optional<ElectionPlan> roll_back() const {
     const Vote* best = nullptr;
     bool has_leader = false;
@@ -133,8 +140,9 @@ class Planner {
 
   bool is_of_last_term(const Vote& vote) const { return vote.hard_state.installed == last_; }
 
-  // Whether these voters are sure to remember every committed change despite power losses. That
-  // needs an intact previous leader, or an intact voter in every possible majority.
+  // Whether some of these voters is sure to remember each committed change despite power losses. A
+  // majority must be undamaged. In addition, the previous leader must be among them and intact, or
+  // so many must be intact that they overlap with every majority.
   bool has_witness(const Votes& votes) const {
     const auto is_intact_leader = [this](const Vote* vote) {
       return vote->memory == Memory::intact && vote->voter == last_.node &&
@@ -145,12 +153,13 @@ class Planner {
             std::ranges::any_of(votes, is_intact_leader));
   }
 
-  // Whether the voter may have changes to discard that its tail does not name.
+  // Whether the voter may have changes to discard outside its tail, because it is damaged or may
+  // still have turns that a rollback has undone.
   bool may_have_diverged(const Vote& vote) const {
     return vote.memory == Memory::damaged || rollback_.quarantines(vote.voter);
   }
 
-  // Whether the voter has uncommitted changes without their receipts, as after a restart.
+  // Whether the voter has a tail but has lost its receipts (receipts.h), as after a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
            vote.receipts.forgotten_until() == UINT64_MAX;
@@ -161,7 +170,8 @@ class Planner {
     if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.hard_state.tail_term;
-    // Keep a tail from a closed group if that group's final state is lost: nothing can replace it.
+    // In a group's first election, a tail comes from a predecessor (inheritance.h). Keep it if
+    // committed changes may be missing, because nothing could replace it.
     if (is_unverified_ && is_first()) return false;
     const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
     return vote.hard_state.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
@@ -190,8 +200,9 @@ class Planner {
     });
   }
 
-  // Whether the first voter can replace the keys of the second one's tail. It must have every
-  // committed change of those keys, because the replacement overwrites those too.
+  // Whether the tail of `discarding` may be overwritten with the keys of `complete`. Overwriting
+  // also removes the keys' committed changes, so `complete` must have them all. It does if it has
+  // caught up in a later term than the tail's, or if it led that term and is intact.
   bool can_replace(const Vote& complete, const Vote& discarding) const {
     const Ballot& term = discarding.hard_state.tail_term;
     return complete.hard_state.complete > term ||
@@ -199,7 +210,7 @@ class Planner {
             complete.memory == Memory::intact);
   }
 
-  // Whether the voter has nothing to discard, or one of these voters can replace its keys.
+  // Whether the voter has no tail to discard, or one of `votes` is a safe source to overwrite it.
   bool is_covered(const Vote& vote, const Votes& votes) const {
     if (!vote.has_tail || !must_discard(vote)) return true;
     if (runtime::mutant(Mutant::tail_never_adopted)) return true;
@@ -213,7 +224,8 @@ class Planner {
     }
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
-    // In a new group, only a voter that has installed a term has the old groups' data.
+    // Some usable voter must have installed a term, unless this is the group's first election. Only
+    // such a voter has the data that the group took over from its predecessors (inheritance.h).
     const auto has_term = [](const Vote* vote) { return vote->hard_state.installed != Ballot(); };
     if (usable.empty() || (!is_first() && std::ranges::none_of(usable, has_term))) {
       return await_absent_voter("no replica that has all keys can be reached");
@@ -226,8 +238,9 @@ class Planner {
     return await_absent_voter("an absent replica may have the last committed changes");
   }
 
-  // Returns the receipts of the previous term's turns that this election keeps: the voters' latest
-  // log, extended backwards from the others. Returns nothing if some may be lost.
+  // Returns the receipts (receipts.h) of the previous term's turns that this election keeps. It
+  // takes the log that ends with the latest turn, and adds earlier turns from the other voters'
+  // logs. Returns nothing if some may be lost.
   std::optional<ReceiptLog> receipts_among(Votes votes) const {
     std::erase_if(votes, [this](const Vote* vote) {
       return must_discard(*vote) && (vote->hard_state.torn || vote->receipts.term() >= latest_);
@@ -300,7 +313,7 @@ class Planner {
   storage::Rollback rollback_;
   bool is_unverified_;
   const Vote* trusted_ = nullptr;
-  bool discards_forgotten_tails_ = false;  // The other voters are enough.
+  bool discards_forgotten_tails_ = false;  // See the constructor.
 };
 
 // Returns the votes without the damaged ones. A damaged candidate stays first, with an empty vote.

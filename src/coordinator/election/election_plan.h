@@ -1,5 +1,7 @@
-// plan_election() decides from the votes which uncommitted changes a new leader adopts or discards,
-// and from whom it fetches (docs/internals/elections.md, "An election"). Thread: any; it is pure.
+// plan_election() decides from the votes which tails a new leader adopts or discards, and from whom
+// it fetches (docs/internals/elections.md, "An election"). A *tail* is a replica's keys with
+// uncommitted changes (tail.h), and a *receipt* is a recorded reply (receipts.h). Thread: any; it
+// is pure.
 #pragma once
 
 #include <optional>
@@ -28,7 +30,8 @@ struct ElectionPlan {
   std::vector<AdoptedTail> adopted;
   // The other voters that make the majority. Only they are asked to install the proposed term.
   std::vector<object::NodeId> installers;
-  // If the candidate's own tail is discarded, this voter's keys replace those of the tail.
+  // If the candidate's own tail is discarded, the candidate overwrites those keys with this
+  // voter's.
   std::optional<object::NodeId> discards_from;
   bool is_discard_final = false;  // No other voter has the discarded changes.
   bool fetches_all = true;        // The candidate pulls all slots from the sources.
@@ -36,13 +39,15 @@ struct ElectionPlan {
   bool is_unverified = false;
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
-  // The receipts that the previous leader had taken over, if it has sent no turn of its own.
+  // The receipts that the previous leader took over from the term before its own. They are known
+  // only if that leader votes, and has sent no turn in its term.
   std::optional<ReceiptLog> inherited_receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
 
   // ---- power loss and damage
   storage::Rollback rollback;  // of earlier terms
-  // If this is set, the election is a rollback: the group returns to this position of one voter.
+  // If this is set, the election is a rollback after a power loss: the group returns to this
+  // position, at which one of the voters is, and undoes all later turns.
   std::optional<storage::Position> rolls_back_to;
   // The voter with which the candidate compares its slots (Divergence), if the candidate is damaged
   // or may have changes that a rollback has undone.
@@ -57,7 +62,8 @@ struct Electorate {
   bool has_waited = false;  // The delay before a rollback has passed.
 };
 
-// `votes` are granted and begin with the candidate's own. The error says which voter is missing.
+// Fails if the election needs further votes, and the error says why. REQUIRES: all votes are
+// granted, and the first is the candidate's own.
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
                                             const Electorate& electorate);
 

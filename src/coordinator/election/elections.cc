@@ -142,8 +142,8 @@ bool Elections::follows(const NodeId& node, uint16_t slot) const {
          group->hard_state().promised.node == node;
 }
 
-// A key that a prepared transaction has locked counts only in the quorum read of the leader,
-// because another reader may not know of that transaction.
+// If a prepared transaction has locked the key, this replica's copy counts only if the reader is
+// its leader, because another reader may not know of that transaction.
 bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
   if (may_lack_changes(key) || !admits(reader, key.slot)) return false;
   const uint64_t seed = parts_.repair.store.shape().hash_seed;
@@ -192,7 +192,7 @@ object::SlotSet Elections::leased_slots(uint64_t now_us) const {
 
 // ---- power loss and damage
 
-// Sloppy keys are exempt, because their quorum reads guarantee nothing anyway.
+// This is always false for a key with a sloppy quorum, whose reads may miss writes anyway.
 bool Elections::may_lack_changes(const object::Key& key) const {
   const Group* const group = groups_.current(key.slot);
   const bool awaits_first_term = group != nullptr && group->hard_state().installed == Ballot() &&
@@ -214,8 +214,9 @@ bool Elections::admits(const NodeId& from, uint16_t slot) const {
   return group == nullptr || group->recovery().admits(from, slot);
 }
 
-// Records which turn has last changed the slot, for rollbacks. A turn from outside the installed
-// term has no position in it, and is recorded like a repair.
+// Records which turn has last changed the slot, so that a rollback can find the slots that it must
+// undo (divergence.h). A repair, or a turn of another term than the installed one, has no usable
+// turn number. It marks the slot as repaired instead.
 void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
   const bool is_of_only_group =
       is_turn && applying_.size() == 1 && applying_[0]->parts().slots().contains(slot);
@@ -250,9 +251,10 @@ void Elections::note_damage(const object::SlotSet& slots) {
   }
 }
 
-// Marks slots with unreadable rows as damaged during a move, so that the next term fetches them
-// again. Otherwise the move would never end: it cannot copy such a row, and SlotSweep repairs none
-// during a move. All other voters must be healthy, because a damaged replica needs them all.
+// During a move (a change of the ring), marks slots with unreadable rows as damaged, so that this
+// replica fetches them again in the next term. Otherwise the move would never end: it cannot copy
+// such a row, and SlotSweep repairs none during a move. A slot is marked only while all its voters
+// are healthy, because a damaged replica must hear from each of them.
 void Elections::check_damaged_rows() {
   const cluster::ClusterView& view = *parts_.view;
   if (!view.is_moving() || !parts_.may_discard_writes()) return;
@@ -310,7 +312,7 @@ bool Elections::has_tail() const {
   return std::ranges::any_of(groups_.live(), [](const Group* of) { return !of->tail().empty(); });
 }
 
-// The first test avoids the lookup by slot in the common case.
+// The first condition is only a shortcut for the common case: one group, with nothing uncommitted.
 bool Elections::is_stale(const object::Key& key) const {
   if (groups_.live().size() == 1 && groups_.live().front()->tail().empty()) return false;
   const Tail* const tail = tail_of(key.slot);
@@ -360,7 +362,8 @@ uint64_t Elections::resolutions() const {
 
 // ---- turns
 
-// A repair from this node itself applies a committed distributed transaction, and is never refused.
+// A committed distributed transaction is applied as a repair whose sender is this node. Such a
+// repair is never refused.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
   const Group* const group = parts_.view == nullptr ? nullptr : group_of(change.slot);
   if (group == nullptr) return true;

@@ -1,5 +1,7 @@
-// Elections connects the groups of a shard (group.h) to the rest of it. It passes each change,
-// turn and request to the group that it belongs to (docs/internals/elections.md).
+// Elections connects a shard's consensus groups (group.h) to the rest of the shard. It passes each
+// change, turn (Raft's log entry) and request to the group that it belongs to
+// (docs/internals/elections.md). A *strict* change needs a majority and may be discarded by an
+// election, and a *loose* one needs none. A *tail* is a replica's uncommitted keys (tail.h).
 //
 // Thread: the shard's.
 #pragma once
@@ -31,7 +33,7 @@ class Elections final : public Terms {
   Elections& operator=(const Elections&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Call it after the turn's changes were sent.
+  // Call it at the end of each pass of the event loop, after the pass's changes were sent.
   void end_turn();
 
   bool is_enabled() const { return parts_.view != nullptr && parts_.view->has_elections(); }
@@ -39,11 +41,11 @@ class Elections final : public Terms {
   bool lacks_term(uint16_t slot) const {
     return has_strict_writes() && served_log(slot) == nullptr;
   }
-  // As in Group, for the slot's group.
+  // Returns Group::may_order_writes() for the slot's group.
   bool may_order_writes(uint16_t slot) const;
   // Whether this replica's last promise in the slot's group was given to the node.
   bool follows(const object::NodeId& node, uint16_t slot) const;
-  // Whether this replica's state of the key may count in the node's quorum read.
+  // Whether this replica's copy of the key may count in a quorum read by `reader`.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
   // Whether this replica has caught up with a term in each of its current groups.
   bool has_handed_over() const;
@@ -52,12 +54,14 @@ class Elections final : public Terms {
   bool is_complete_voter() const;
   void on_role_changed();
   void add_statistics(ElectionStats& stats) const;
-  // Returns the key's group if a write with W = `copies` must be checked for mixing strict and
-  // loose changes (mixed_writes.h), and null otherwise. A sloppy key has only loose changes.
+  // Returns the key's group if a write with W = `copies` could give the key both strict and loose
+  // uncommitted changes, so that the caller must check Group::obstacle_to(). Returns null
+  // otherwise, as for a key with a sloppy quorum, whose changes are all loose.
   Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
     Group* const group = groups_.current(key.slot);
     if (group == nullptr) return nullptr;
-    // With W <= N/2 only transactions make strict changes, and the leader holds their locks.
+    // With W <= N/2 only transactions make strict changes. The leader needs no check then, because
+    // their locks keep other writes away.
     const bool may_mix = has_strict_writes() ? group->may_have_loose_changes() ||
                                                    2 * copies <= parts_.view->quorum().replicas
                                              : group->served() == nullptr;
@@ -76,11 +80,12 @@ class Elections final : public Terms {
   // Whether this replica may lack committed changes of the key: after a power loss or damage, or in
   // a new group that has not taken over its slots' data yet.
   bool may_lack_changes(const object::Key& key) const;
-  // Whether this replica may have lost writes in a group whose majority can restore them.
+  // Whether this replica may have lost writes in some group, and that group has a healthy majority
+  // that can restore them.
   bool is_about_to_recover() const;
-  // Whether the node's copy of the slot may be merged, which a pending rollback forbids.
+  // Whether this replica may merge the node's copy of the slot (ReplicaRecovery::admits()).
   bool admits(const object::NodeId& from, uint16_t slot) const;
-  // A turn or a repair of the node has changed the slot.
+  // Notes that the node has changed the slot, by a turn or else by anti-entropy or read repair.
   void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
   // This replica has dropped a damaged slot, to fetch it again from the others.
   void note_dropped(uint16_t slot);
@@ -110,8 +115,8 @@ class Elections final : public Terms {
   void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
   void when_all_committed(Committed done) override;
   uint64_t resolutions() const;
-  // Tells `done` whether a read of the slots saw only committed changes, at their present leader. A
-  // group whose slots are not all `leased` proves that by committing an empty turn.
+  // Tells `done` whether a finished read of the slots is valid: all that it saw has committed, and
+  // this node still leads them. For slots outside `leased`, it commits an empty turn as proof.
   void confirm_read(const object::SlotSet& slots, const object::SlotSet& leased, Committed done);
 
   // ---- for Replicator
@@ -125,21 +130,22 @@ class Elections final : public Terms {
   bool is_complete_follower(const object::NodeId& node, uint16_t slot) const {
     return served_log(slot) != nullptr && groups_.current(slot)->followers().is_complete(node);
   }
-  // Whether a repair or a loose change from the node may be merged now.
+  // Whether a change that the node has sent outside a term may be merged now. It is either a repair
+  // (anti-entropy or read repair) or a loose change.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
   // Notes a change that this node has made in the current turn, before the turn is sent.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
   using OpenedTurns = boost::container::small_vector<OpenedTurn, 4>;
   // Closes the turn to further changes, and returns a header for each group that it has changed.
   OpenedTurns open(uint64_t turn);
-  // Some turns have reached their quorum or timed out. REQUIRES: their replies are still held.
+  // Call it when turns have reached their quorum or timed out, before their replies are released.
   void on_turns_resolved();
   // Accepts the turn of another node in all its groups or in none. REQUIRES: an accepted turn is
   // applied at once.
   Voter::Acceptance accept(std::span<const TurnHeader> headers);
 
   // ---- for ShardCluster
-  // Asks the node whether it still follows the terms of this one.
+  // Asks the node whether it still accepts this node as the leader of their common groups.
   void confirm_terms_with(const object::NodeId& node);
   // Confirms that this node still leads each of its groups, as Group::doubt_term() does.
   void doubt_terms();
@@ -170,11 +176,12 @@ class Elections final : public Terms {
   GroupTable groups_;
   TermLeases leases_;
   ReceiptClient receipt_client_;
-  // The turn that is being applied, and the groups for which it belongs to the installed term.
+  // The turn that is being applied, and those of its groups that have installed the turn's term.
   boost::container::small_vector<const Group*, 4> applying_;
   uint64_t applying_turn_ = 0;
   bool is_applying_latest_ = false;  // None of those groups has had a later turn.
-  // This is cached at each tick, so that a turn need not look at all slots.
+  // Whether some slot may have lost writes. It is cached at each tick, so that a turn need not look
+  // at all slots.
   bool may_be_recovering_ = false;
   std::function<void()> on_change_;
   std::unique_ptr<runtime::Timer> tick_;

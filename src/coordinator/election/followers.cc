@@ -63,7 +63,8 @@ void Followers::update() {
   }
 }
 
-// The response is handled in a task of its own, because a call may fail at once.
+// Sends an InstallRequest. The response is handled in a posted task, because a call may fail at
+// once, and on_response() may destroy this object.
 void Followers::send(size_t index) {
   Follower& follower = followers_[index];
   follower.has_request = true;
@@ -77,7 +78,8 @@ void Followers::send(size_t index) {
     committed = request.committed;
   }
   if (follower.state == Installation::failed) {
-    // Uncommitted outcomes of an established term are left out, because their turns carry them.
+    // Send the records of two-phase commit. Once the term is established, leave out the uncommitted
+    // outcomes, because the follower gets those with their turns.
     request.records = parts_.shard.store().intents().encoded([&](const storage::RecordId& id) {
       return parts_.slots().contains(id.slot) &&
              (!committed || !parts_.tail.keys().outcomes.contains(id));
@@ -111,7 +113,8 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     storage::GroupHistory next = parts_.history();
     if (std::erase(next.rollback.quarantined, follower.id) != 0) {
       parts_.shard.history().save(parts_.id(), next);
-      // Tell all followers that this one has left its quarantine.
+      // The follower has dropped the changes that a rollback undid, and is out of quarantine. Send
+      // all followers another InstallRequest, so that they accept its repairs again.
       for (Follower& other : followers_) other.is_in_doubt = true;
     }
     parts_.host().on_installed(follower.id);

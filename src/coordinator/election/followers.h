@@ -19,9 +19,9 @@ namespace quorate::coordinator {
 
 class Followers : public std::enable_shared_from_this<Followers> {
  public:
-  // Until the term is established, only the `installers` are asked. `on_change` is called when
-  // has_majority() or is_superseded() may have changed, and may destroy this object. REQUIRES: the
-  // parts outlive it.
+  // Only the `installers` get InstallRequests until a majority has installed the term. `on_change`
+  // is called when has_majority() or is_superseded() may have changed, and may destroy this object.
+  // REQUIRES: the parts outlive it.
   Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
             const std::vector<object::NodeId>& installers, std::function<void()> on_change);
 

@@ -1,3 +1,5 @@
+// The roles and turns of one consensus group (group.h). Its *tail* is the keys with uncommitted
+// changes. A *strict* change needs a majority, and a *loose* one does not (tail.h).
 #include "coordinator/election/group.h"
 
 #include <algorithm>
@@ -21,7 +23,8 @@ constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
 // A term ends if a turn with only loose changes has not committed after this long.
 constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
 constexpr uint64_t kComplainAfterUs = 3'000'000;
-// An erased record travels with the next turn. If none follows, it gets its own after this long.
+// The erasure of a transaction record is replicated with the next turn. If no turn follows within
+// this time, the leader sends an empty one.
 constexpr uint64_t kErasureDelayUs = 5'000;
 constexpr uint64_t kBarrierTimeoutUs = 3'000'000, kClosureSpreadUs = 1'000'000;
 constexpr size_t kLooseKeysMax = 1'000'000;
@@ -70,7 +73,8 @@ void Group::follow_view(Phase phase) {
 // Whether the proposed term cannot get its majority, because voters that it needs have failed.
 bool Group::is_stuck() const { return role_ == Role::proposed && !followers_->can_get_majority(); }
 
-// Whether the uncommitted changes must be kept as they are, because this node holds no elections.
+// Whether this node must keep its uncommitted changes as if they had committed. It is alone or no
+// longer a member, so no election will decide about them.
 bool Group::must_keep_tail() const {
   return !tail_.empty() && (parts_.view().alone() || parts_.view().self() == ClusterView::kNobody);
 }
@@ -88,7 +92,8 @@ bool Group::may_order_writes() const {
          parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kAllVotesTimeoutUs;
 }
 
-// The empty turn is posted, because the current turn may have been sent already.
+// The empty turn is started from a posted task, because the current turn may have been sent
+// already.
 void Group::doubt_term() {
   if (served() == nullptr) return;
   ++doubts_;
@@ -99,7 +104,7 @@ void Group::doubt_term() {
   });
 }
 
-// The tail is not frozen here, because the turns in flight may still commit.
+// Stepping down does not freeze the tail, because the turns in flight may still commit.
 void Group::step_down(std::string_view reason) {
   const bool has_served = served() != nullptr;
   if (role_ > Role::candidate) {
@@ -129,13 +134,15 @@ void Group::retire() {
   tail_.freeze();
   storage::HardState next = hard_state();
   next.is_active = false;
-  // Late acknowledgements must not commit the tail, because a new group may take over a part of it.
+  // Mark the tail as torn, so that a late acknowledgement cannot commit it. A new group may take
+  // over a part of the tail, and discard it.
   next.torn = true;
   parts_.state.save(next);
 }
 
-// Records that `term` has closed the group. A replica that has caught up with that term has the
-// final state, so its tail counts as committed, unless it was still replacing those keys.
+// Records that `term` is the group's last term, which decides what its successors inherit. If this
+// replica has caught up with that term, its tail counts as committed and is emptied. The exception
+// is a replica that was in the middle of overwriting the tail's keys.
 void Group::close(const Ballot& term) {
   QUORATE_ASSERT(parts_.phase == Phase::closing);
   const bool was_replacing_keys = hard_state().torn && !tail_.empty();
@@ -209,7 +216,8 @@ Async<Status> Group::campaign() {
   QUORATE_ASSERT(role_ == Role::candidate && followers_ == nullptr);
   bool has_complained = false;
   std::vector<NodeId> installers;
-  // Even the first attempt waits for the next turn, because this one's journal write is over.
+  // Even the first attempt waits for the next pass of the event loop, because the current pass has
+  // already written its journal batch.
   for (uint64_t delay_us = 0;;) {
     co_await runtime::delay(parts_.loop(), delay_us);
     if (hard_state().torn) adopted_receipts_.clear();
@@ -217,7 +225,9 @@ Async<Status> Group::campaign() {
     if (victory) {
       installers = std::move(victory->installers);
       if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->previous_leader);
-      // Keep the receipts from this node's previous victory if that term is the one being adopted.
+      // Collect the receipts (receipts.h) of the earlier terms that this election decides. Those
+      // from this node's previous victory stay valid only if the election adopts the term that it
+      // won then.
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term())
         adopted_receipts_.clear();
@@ -356,7 +366,8 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
     return;
   }
   if (durability == Durability::loose && !parts_.view().has_strict_writes()) {
-    // With W <= N/2 the tail has only keys of transactions, and this change must not be discarded.
+    // With W <= N/2 the tail tracks only the keys of transactions. If this key is one of them, keep
+    // an election from discarding this change along with the transaction's.
     tail_.protect(change);
   } else if (has_followers()) {
     if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
@@ -393,7 +404,8 @@ void Group::replicate_erasure(const storage::RecordId& id) {
   });
 }
 
-// A turn with only loose changes is not awaited at a majority, so an empty strict turn follows it.
+// Calls `done` when all turns so far have committed or failed. Nothing waits for a majority of a
+// turn with only loose changes, so after such a turn this adds an empty one that needs a majority.
 void Group::when_committed(Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
   const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.first_slot);
@@ -446,8 +458,9 @@ void Group::on_turns_resolved() {
 
 // ---- other replicas
 
-// Makes the voter confirm the term. It also gets an empty turn, because after a restart its
-// receipts are of no use to an election until it has accepted a turn.
+// Asks the voter whether it still follows this term, and sends an empty turn. A voter that has
+// restarted needs that turn, because elections can use its receipts (receipts.h) only once it has
+// accepted one.
 void Group::confirm_term_with(const NodeId& node) {
   if (followers_ == nullptr || !std::ranges::binary_search(parts_.voters(), node)) return;
   followers_->doubt(node);
@@ -474,13 +487,15 @@ void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone don
               });
 }
 
-// A damaged replica may have uncommitted changes that its tail no longer names.
+// A damaged slot is withheld, because it may have uncommitted changes that the tail no longer
+// lists.
 bool Group::shares_with(const NodeId& node, uint16_t slot) const {
   return parts_.shard.history().memory_of(slot) != storage::Memory::damaged ||
          (voter_.is_source() && hard_state().promised.node == node);
 }
 
-// The requester is a follower of this node, or a candidate that has this node's promise.
+// Serves a ShareRequest, which comes from a follower of this node or from the candidate that has
+// this node's promise.
 void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<bool> respond) {
   const auto is_other_member = [this](const NodeId& node) {
     return node != parts_.view().self_id() && parts_.view().find(node) != ClusterView::kNobody;
@@ -496,7 +511,8 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<b
     return respond(true);
   }
   if (request.sources == std::vector{with}) {
-    // The candidate offers its own changes first, and may not fetch the tail's keys yet.
+    // The candidate only wants this replica to pull its loose changes (TailRepair::run()). It may
+    // not fetch the tail's keys yet.
     tail_.allow_repairs(request.sources);
   } else if (tail_.is_frozen()) {
     tail_.share_with(with);

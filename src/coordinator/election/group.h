@@ -9,7 +9,9 @@
 //   follower ──> candidate ──> proposed ──> established
 //       ^────────────┴─────────────┴─────────────┘
 //
-// A new ring replaces the group, which a last election then closes (Phase). Thread: the shard's.
+// A change of the ring replaces the group. A last election then *closes* it, which fixes the state
+// that its successors begin with (inheritance.h). tail.h defines the *tail* (the uncommitted keys)
+// and *strict* and *loose* changes (with and without a majority). Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_set.hpp>
@@ -54,7 +56,7 @@ class Group {
 
   // REQUIRES: the parts have the new view.
   void follow_view(Phase phase);
-  // Call it after the turn's changes were sent. It may be omitted unless has_work().
+  // Call it after the turn's changes were sent. It may be skipped while has_work() is false.
   void end_turn();
   void tick();
   bool has_work() const;
@@ -86,23 +88,25 @@ class Group {
   const Followers& followers() const { return *followers_; }
   GroupLease& lease() { return lease_; }
   const GroupLease& lease() const { return lease_; }
-  // Whether this node, if its view names it, may order writes. It may as the leader. Without a
-  // majority, or after a long election, it may still order loose writes, which need no majority.
+  // Whether this node may order writes, assuming that its view names it as the leader. It may once
+  // it is elected. It also may if no majority is healthy or the election takes long, but then only
+  // loose writes, which need no majority.
   bool may_order_writes() const;
   // Suspends writes until an empty turn has committed, which proves that this node still leads.
   void doubt_term();
   void add_statistics(ElectionStats& stats) const;
 
   // ---- writes of both kinds
-  // What a write must wait for, so that its key does not get both strict and loose changes that a
-  // majority lacks (mixed_writes.h).
+  // What a write must wait for. A key must never have both a strict and a loose change that have
+  // not reached a majority (mixed_writes.h).
   enum class Obstacle : uint8_t {
     none,
     commit,       // the commit of this term's turns
     quorum_read,  // a read repair of the changes that this node made while it was not the leader
     election,
   };
-  // With `has_waited`, the write has been queued once and does not queue behind other writes again.
+  // `has_waited` says that the write has been through await_commit() already, so that it need not
+  // queue behind the other waiting writes of its key.
   Obstacle obstacle_to(const object::Key& key, Durability durability, bool has_waited);
   bool may_have_loose_changes() const { return mixed_.is_tracking() || !loose_keys_.empty(); }
   // Queues a write until the turns so far have committed or failed. REQUIRES: served().
@@ -112,7 +116,7 @@ class Group {
   // ---- turns
   // Notes a change that this node has made in the current turn, before the turn is sent.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
-  // These are as in Terms. REQUIRES: served().
+  // These implement Terms::write(), confirm(), erase() and when_committed(). REQUIRES: served().
   void write(const storage::RecordId& id, std::string_view record);
   void confirm(size_t record_bytes = 0);
   void replicate_erasure(const storage::RecordId& id);
@@ -122,13 +126,14 @@ class Group {
   void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
   // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
   void on_refused(const TermLog& log, const object::NodeId& voter, bool is_superseded);
-  // Some turns have reached their quorum or timed out. REQUIRES: their replies are still held.
+  // Call it when turns have reached their quorum or timed out, before their replies are released.
   void on_turns_resolved();
 
   // ---- other replicas
   void confirm_term_with(const object::NodeId& node);
   void share(const object::NodeId& with, ShareRequest request, cluster::Responder<bool> respond);
-  // Whether the node may fetch the slot's keys. A damaged replica serves only its candidate.
+  // Whether the node may fetch the slot's keys. If the slot is damaged here, only the candidate
+  // that has this replica's promise may.
   bool shares_with(const object::NodeId& node, uint16_t slot) const;
   // Commits an empty turn, if this node serves the term.
   void commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
@@ -141,7 +146,7 @@ class Group {
     Terms::Committed done;
   };
 
-  // The turns of a single voter commit at once, so it has no tail.
+  // A group with a single voter commits each turn at once, so it need not track uncommitted keys.
   bool has_followers() const { return parts_.voters().size() > 1; }
   bool is_stuck() const;
   bool is_chosen() const { return parts_.is_chosen(parts_.view().self_id()); }
@@ -168,7 +173,8 @@ class Group {
   uint64_t role_since_us_ = 0;  // when this node has last become a candidate
   runtime::Async<runtime::Status> campaign_;
   std::optional<Candidature> candidature_;  // It lasts while the view names this node.
-  // These describe the last term that this node has won. Its turns may commit after it has ended.
+  // The next members belong to the last term that this node has won. `log_` outlives the term,
+  // because turns in flight may still commit.
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`
   std::vector<ReceiptLog> adopted_receipts_;  // for Receipts::keep_decided()

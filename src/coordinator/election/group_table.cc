@@ -69,8 +69,8 @@ void GroupTable::follow_view(const ClusterView* before) {
   forget_needless_losses();
 }
 
-// Stops counting slots as recovering if no election will restore them, because this replica no
-// longer holds them or the cluster's writes need no majority.
+// Clears the record that a slot may have lost writes (storage::Memory) if no election will restore
+// them. That is so if this replica no longer holds the slot, or if writes need no majority.
 void GroupTable::forget_needless_losses() {
   const ClusterView& view = *parts_.view;
   object::SlotSet needless;
@@ -133,8 +133,9 @@ void GroupTable::tick() {
   if (!parts_.view->handing_over()) erase_foreign_records();
 }
 
-// Deletes the state of an old group after the handover. Slots that have moved away are dropped if
-// they have uncommitted changes. That is safe, because their new replicas have every committed one.
+// Deletes the state of a group that a change of the ring has replaced, once its successors here are
+// active. A slot that has moved to other nodes is dropped if it has uncommitted changes here. That
+// is safe, because its new replicas have every committed change.
 void GroupTable::sweep(Group& group) {
   const ClusterView& view = *parts_.view;
   if (!view.has_elections() && !view.alone()) return;
@@ -157,7 +158,7 @@ void GroupTable::sweep(Group& group) {
 
 void GroupTable::erase_foreign_records() {
   const ClusterView& view = *parts_.view;
-  if (view.self() == ClusterView::kNobody) return;  // A forgotten node keeps its data.
+  if (view.self() == ClusterView::kNobody) return;  // A removed member keeps its data.
   object::SlotSet foreign;
   for (const auto& [id, record] : parts_.store().intents().all()) {
     if (!view.holds(id.slot, view.self())) foreign.add(id.slot);
@@ -251,7 +252,7 @@ void GroupTable::activate(uint64_t id) {
   const object::SlotSet& slots = heir.parts().slots();
   storage::HardState hard_state;
   hard_state.promised = promised_in(slots);
-  hard_state.torn = true;  // No election adopts the tail of a closed group.
+  hard_state.torn = true;  // Elections must discard the keys taken over from old groups.
   hard_state.is_active = true;
   parts_.history().save(id, {.rollback = inherited_rollback(slots)});
   std::string tail;

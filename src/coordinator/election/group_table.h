@@ -1,9 +1,10 @@
 // GroupTable owns the groups in which a shard is or was a voter, and passes slots from old groups
-// to their successors (docs/internals/elections.md, "Groups").
+// to their successors after a change of the ring (docs/internals/elections.md, "Groups").
 //
 // Invariant: of the groups that share a slot, at most one is *active*, and only that one promises
 // ballots and accepts uncommitted turns. A group becomes active with its first promise, once the
-// groups that it replaces are closed. It takes over their ballots and their uncommitted keys.
+// groups that it replaces have held their last election and so are *closed*. It takes over their
+// ballots and their uncommitted keys.
 //
 // A Group is never destroyed before the table, so that callbacks may refer to it. Thread: the
 // shard's.
@@ -33,7 +34,8 @@ class GroupTable {
 
   // REQUIRES: recovery has ended, and the parts have the new view. `before` may be null.
   void follow_view(const cluster::ClusterView* before);
-  // Also removes the state that no group needs any more.
+  // Calls Group::tick() on each live group, and deletes the state of old groups that is no longer
+  // needed.
   void tick();
 
   // These three return null if there is no such group.
@@ -59,8 +61,8 @@ class GroupTable {
   // ---- succession
   // Whether one of the slots is in an old group of this replica that is not closed yet.
   bool is_closing(const object::SlotSet& slots) const;
-  // Returns this replica's vote in the group with these slots and this ID. The caller still has to
-  // check its view, and to promise.
+  // Builds this replica's vote for the group with these slots and this ID. It promises nothing: the
+  // caller must still check that its view names the candidate, and then make the promise.
   Vote vote_for(const object::SlotSet& slots, uint64_t id, const object::NodeId& candidate,
                 const VoteRequest& request) const;
   // Adds the slots' records of two-phase commit to the vote.
@@ -69,7 +71,7 @@ class GroupTable {
   void erase_records(const std::set<storage::RecordId>& ids);
   // Returns the highest ballot that this replica has promised in any group with some of the slots.
   Ballot promised_in(const object::SlotSet& slots) const;
-  // REQUIRES: the group is not active.
+  // Makes the group the active one for its slots. REQUIRES: it is not active yet.
   void activate(uint64_t id);
   // Notes in each group with one of these slots that this replica lacks committed changes.
   void note_incomplete(const object::SlotSet& slots) const;

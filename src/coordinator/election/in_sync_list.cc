@@ -8,8 +8,9 @@
 
 namespace quorate::coordinator {
 
-// The removal needs no sync, because recovery keeps a prefix of the journal. A shard that may have
-// lost writes removes nobody, because the member may have the only copy of those.
+// The removal needs no fsync: recovery keeps a prefix of the journal, so a removal that survives
+// comes with all earlier turns. A shard that may have lost writes removes nobody, because the
+// member may have the only copy of those writes.
 void InSyncList::remove(const object::NodeId& member) {
   storage::TurnHistory& history = scheduler_.store().elections().history();
   std::vector<object::NodeId> unlisted = history.unlisted();

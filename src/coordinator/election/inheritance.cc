@@ -1,3 +1,5 @@
+// A *predecessor* is a group that had this group's slots before a change of the ring, and that a
+// last election has *closed*. Its *final* replicas have exactly what it has committed.
 #include "coordinator/election/inheritance.h"
 
 #include <algorithm>
@@ -16,7 +18,8 @@ using storage::Memory;
 
 constexpr uint64_t kClosureTimeoutUs = 1'000'000;
 
-// Returns the first response of a final replica, or else all responses.
+// Sends the request to the voters. Returns only the response of the first final replica, or all
+// responses if none is final.
 Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64_t group,
                                          ClosureRequest request, std::vector<NodeId> voters) {
   if (voters.empty()) co_return std::vector<Vote>();
@@ -37,7 +40,8 @@ Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64
 
 }  // namespace
 
-// Damaged voters are not counted, because they may have forgotten that they have installed a term.
+// The term is the group's first if no voter of a majority has installed one. Damaged voters do not
+// count towards that majority, because they may have forgotten a term.
 bool Inheritance::is_due(const std::vector<Vote>& votes) const {
   if (!parts_.is_current() || parts_.view().closing_groups() == nullptr) return false;
   size_t witnesses = 0;
@@ -66,7 +70,8 @@ Async<runtime::Result<Inheritance::Predecessors>> Inheritance::find() {
   co_return predecessors;
 }
 
-// The request names the closing term if known, because a replica needs it to tell that it is final.
+// Asks the predecessor's voters for a final replica. The request names the term that closed the
+// group, if it is known, because a replica can tell that it is final only by that term.
 Async<Status> Inheritance::find_source(Predecessor& predecessor) {
   std::vector<NodeId> voters = predecessor.voters;
   std::erase_if(voters, [this](const NodeId& voter) { return !parts_.responds(voter); });
@@ -86,7 +91,8 @@ Async<Status> Inheritance::find_source(Predecessor& predecessor) {
                           "no replica of a previous group is known to have its final state");
 }
 
-// The uncommitted keys are discarded before the fetch, because they would refuse fetched changes.
+// This replica first discards its uncommitted changes and then fetches, because it refuses fetched
+// changes of a key that is still uncommitted (Tail::refuses_repair()).
 Async<Status> Inheritance::take(Predecessors predecessors) {
   std::vector<NodeId> sources;
   storage::Rollback rollback = parts_.history().rollback;
@@ -162,7 +168,9 @@ void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecesso
   own.tail = own.tail_records = {};
   own.records = parts_.shard.store().intents().encoded(
       [this](const storage::RecordId& id) { return parts_.slots().contains(id.slot); });
-  // The tails of closed groups have no term, so any ballot qualifies this replica to replace them.
+  // Make this replica a valid source for overwriting the other voters' uncommitted keys. That needs
+  // `complete` to exceed the term of those keys. Inherited keys have no term, so any ballot will
+  // do.
   own.hard_state.complete = {1, own.voter};
   for (const Predecessor& of : predecessors) {
     if (of.source) own.history.rollback.add(of.source->history.rollback);

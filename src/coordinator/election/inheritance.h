@@ -1,8 +1,9 @@
 // Inheritance gives the first leader of a new group the final state of its *predecessors*, the
 // groups that had its slots before a ring change (docs/internals/consensus.md).
 //
-// A replica of a closed group is *final* if it has every change that the group has committed, and
-// none that it has discarded. So one final replica of each is enough. Thread: the shard's.
+// A predecessor is *closed* by a last election. A replica is then *final* if it has every change
+// that the group has committed, and none that it has discarded. So the new leader needs only one
+// final replica of each predecessor. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -37,8 +38,8 @@ class Inheritance {
 
   // Whether these votes are for the first term of a group that has predecessors.
   bool is_due(const std::vector<Vote>& votes) const;
-  // Finds a final replica of each predecessor. It fails while one is not closed, or if only an
-  // absent replica may be final.
+  // Finds a final replica of each predecessor. It fails if a predecessor has not held its last
+  // election yet, or if the only final replicas may be unreachable.
   runtime::Async<runtime::Result<Predecessors>> find();
   // Fetches the predecessors' final state. REQUIRES: is_due() holds for a majority of promises.
   runtime::Async<runtime::Status> take(Predecessors predecessors);
@@ -54,7 +55,7 @@ class Inheritance {
   TailRepair& repair_;
   ReplicaRecovery& recovery_;
   Divergence& divergence_;
-  // The closing terms that find() has learned of, by group.
+  // For each predecessor, the term of its last election, if find() has learned it.
   boost::unordered_flat_map<uint64_t, Ballot> closed_;
 };
 

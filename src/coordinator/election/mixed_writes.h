@@ -1,6 +1,7 @@
-// MixedWrites keeps a key from having uncommitted strict and loose changes at once. An election may
-// have to discard a strict change, which needs a majority, but must keep a loose one. So a write of
-// the other kind waits for the commit (docs/internals/consensus.md).
+// MixedWrites keeps a key from having two kinds of uncommitted change at once. A *strict* change
+// needs a majority, and an election may have to discard it. A *loose* change needs none, and an
+// election must keep it. So a write waits until the key's changes of the other kind have committed
+// (docs/internals/consensus.md).
 //
 // It tracks keys only while loose writes occur. Thread: the shard's.
 #pragma once
@@ -16,7 +17,8 @@ namespace quorate::coordinator {
 class MixedWrites {
  public:
   bool is_tracking() const { return is_tracking_; }
-  // Starts to track keys, before a loose write runs. `last_turn` is the shard's latest change.
+  // Starts to track keys; call it before a loose write runs. `last_turn` is the last turn (Raft's
+  // log entry) that has changes so far.
   void expect_loose_write(uint64_t last_turn) {
     if (!std::exchange(is_tracking_, true)) untracked_turn_ = last_turn;
     has_loose_write_ = true;
@@ -32,7 +34,8 @@ class MixedWrites {
            last->second.durability != durability;
   }
 
-  // While a write waits, later writes of its key queue behind it, or a hot key would starve it.
+  // Whether a write of the key is waiting. Later writes then queue behind it, because on a hot key
+  // they would otherwise starve it.
   bool has_waiter(uint64_t key_hash) const { return waiters_.contains(key_hash); }
   void add_waiter(uint64_t key_hash) { ++waiters_[key_hash]; }
   void remove_waiter(uint64_t key_hash) {

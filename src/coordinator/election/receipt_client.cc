@@ -15,8 +15,8 @@ constexpr uint64_t kRecoveryTimeoutUs = 5'000'000;
 constexpr uint64_t kReceiptCallUs = 1'000'000;
 // The delay before a request is repeated, for example while the view still names a failed leader.
 constexpr uint64_t kReceiptRetryUs = 20'000;
-// The term is fetched again this often to advance Sender::position. With an old position, a
-// recovery would need old receipts, which a voter may lack.
+// The leader is asked this often for its term and commit index, to advance Sender::position.
+// Recovering a batch needs all receipts since that position, and a voter may lack old ones.
 constexpr uint64_t kTermRefreshUs = 1'000'000;
 // If the term stays unknown for this long, batches are sent without receipts, so that clients get
 // the leader's reply or error instead of waiting.
@@ -26,7 +26,8 @@ constexpr uint64_t kTermWaitUs = 4'000'000;
 
 std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
                                                         const object::NodeId& leader) {
-  // A receipt proves only that a majority has the write, so it is useless with any other W.
+  // Receipts are used only if W is exactly a majority, because a receipt proves that a majority has
+  // the write, and no other number of copies.
   const cluster::Quorum& quorum = parts_.view->quorum();
   if (group == 0 || quorum.write != quorum.replicas / 2 + 1) return std::nullopt;
   Sender& sender = senders_[group];
@@ -91,7 +92,8 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& leader,
     if (served && served->term != Ballot()) {
       sender.term = served->term;
       sender.position = served->committed;
-      // The term may be valid after all: a leader refuses batches while its view lacks the group.
+      // Trust the term again, since the leader still serves it. It may have refused a batch only
+      // because its view did not have the group yet.
       if (sender.distrusted == served->term) sender.distrusted = {};
     }
     done();
@@ -139,7 +141,8 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
     response = co_await ask_for_receipt(claim, voters.front());
   }
   if (response.state == State::unknown) {
-    // Another voter may have been the leader in between, and then it has the receipts.
+    // The present leader lacks the receipts. Ask the other voters, because one of them may have won
+    // the election that ended the batch's term.
     for (size_t i = 1; i < voters.size() && response.state != State::known; ++i) {
       response = co_await ask_for_receipt(claim, voters[i]);
     }

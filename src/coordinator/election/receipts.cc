@@ -13,11 +13,14 @@ namespace quorate::coordinator {
 namespace {
 
 constexpr size_t kDecidedTermsMax = 4;
-// Receipts of reads pile up while no write sends them. Above this size, obsolete ones are removed.
+// The receipts of reads are sent only with the next write, so they can pile up. Above this size,
+// those that the sender no longer needs are removed.
 constexpr size_t kPrunedBytesMin = size_t{64} << 10;
-// An open batch keeps all later receipts alive. Above this size, replies to reads are not recorded.
+// Once a sender's unsent receipts exceed this size, replies to its reads are not recorded. Pruning
+// alone sets no limit, because one open batch keeps all later receipts alive.
 constexpr size_t kUnsentBytesMax = size_t{1} << 20;
-// A request waits this long for an election or a commit, and is then sent again.
+// A ReceiptRequest waits this long for an election or a commit. It then gets the response
+// `undecided`, and its sender repeats it.
 constexpr uint64_t kPendingRequestTimeoutUs = 500'000;
 
 }  // namespace
@@ -150,7 +153,8 @@ void Receipts::end_turn(const TermLog* served) {
   }
 }
 
-// Returns nothing unless this node has won an election that decided about the batch's term.
+// Answers a request about a term that has ended. Returns nothing unless this node won the election
+// that decided which turns of that term survive.
 std::optional<ReceiptResponse> Receipts::decided_response_to(const ReceiptRequest& request) const {
   const auto at = std::ranges::find_if(decided_, [&](const Decided& of) {
     return of.log.term() <= request.term && request.term < of.next;

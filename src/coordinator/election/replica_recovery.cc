@@ -74,8 +74,10 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
   parts_.shard.history().advance(parts_.id(), turn);
 }
 
-// After a repair, a follower may no longer have exactly a prefix of the turns. The leader does,
-// because no replica has a turn that it lacks (after a power loss it admits no repair in its term).
+// Notes a change from anti-entropy or read repair. It may come from a turn that has not arrived
+// here, so a follower no longer counts as having exactly a prefix of the turns (is_whole). The
+// leader still does: no replica has a turn that it lacks, and after a power loss it admits no
+// repair in its old term.
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);
@@ -121,8 +123,9 @@ void ReplicaRecovery::resume() {
   catch_up_.start();
 }
 
-// The pull also restores turns that this replica acknowledged and then lost, because the leader
-// sends a slot only when its pending changes have committed.
+// Pulls all slots from the leader, and then has it commit an empty turn (a barrier). The pull also
+// restores turns that this replica acknowledged and then lost, because the leader sends a slot only
+// when its pending changes have committed.
 Async<Status> ReplicaRecovery::catch_up(Ballot term) {
   QUORATE_ASSERT(parts_.hard_state().installed == term && parts_.hard_state().promised == term);
   if (must_pull()) {

@@ -47,7 +47,8 @@ class ReplicaRecovery {
       : parts_(parts), repair_(repair), request_barrier_(std::move(request_barrier)) {}
 
   // Whether the replica may have lost writes, and has installed no term since its start. It accepts
-  // no changes meanwhile, because a rollback may need exactly its present state.
+  // no changes meanwhile, because the next election may roll the group back to exactly its present
+  // state.
   bool awaits_term() const;
   bool accepts_turns() const { return !sources_ && !awaits_term(); }
   bool admits(const object::NodeId& from, uint16_t slot) const;
@@ -58,14 +59,15 @@ class ReplicaRecovery {
   // The replica has installed a term whose leader has sent the turns up to `last_turn`.
   void begin_following(uint64_t last_turn, const storage::Rollback& rollback, bool is_new_term);
   void begin_leading(const storage::Rollback& rollback);
-  // Accepts repairs again from the replicas that `rollback` no longer names as quarantined.
+  // Accepts repairs again from the replicas that the leader's `rollback` no longer quarantines,
+  // because they have dropped the changes that it undid.
   void lift_quarantines(const storage::Rollback& rollback);
   // REQUIRES: the turn is of the installed term.
   void note_turn(uint64_t turn, uint64_t previous);
   void note_repair(uint16_t slot);
   // These slots were dropped, so the replica lacks committed changes.
   void note_incomplete(const object::SlotSet& slots);
-  // The replica has turned out to be damaged while it runs, so it needs a term again.
+  // Notes damage that was found while the process runs. The replica must then install a term again.
   void note_damage() { has_installed_ = false; }
 
   // ---- catching up
@@ -78,7 +80,7 @@ class ReplicaRecovery {
  private:
   struct Barrier {
     uint64_t turn = 0;
-    uint64_t repairs = 0;  // repairs_ at the request
+    uint64_t repairs = 0;  // the value of repairs_ when the barrier was requested
   };
 
   void save(bool is_whole);
@@ -93,7 +95,8 @@ class ReplicaRecovery {
   std::optional<std::vector<object::NodeId>> sources_;
   std::vector<object::NodeId> admitted_;
   std::optional<Ballot> followed_;
-  // These count the times that turns were missed, and how many of those a pull has made up for.
+  // `gaps_` counts how often the replica has missed turns. `closed_gaps_` is its value at the start
+  // of the last successful pull, so the two are equal if nothing is missing.
   uint64_t gaps_ = parts_.history().is_whole ? 0 : 1, closed_gaps_ = 0;
   uint64_t repairs_ = 0;
   std::optional<Barrier> barrier_;  // It has committed, but its turn has not arrived here.

@@ -51,8 +51,9 @@ std::string tail_entries_if(std::string_view all, const auto& is_kept) {
   return kept;
 }
 
-// Returns `entries` for merging with the `other` tail. A key that is only loose here and strict
-// there is left out, because the loose entry would keep the strict change from being discarded.
+// Filters one tail's `entries` (decoded in `keys`) before they are combined with the `other` tail.
+// It drops the entry of a key that is only loose here but strict there, because a loose entry would
+// keep an election from discarding the strict change (see Durability).
 std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
   return tail_entries_if(entries, [&](const TailEntry& entry) {
     const TailKeys::Name name = entry.key();
@@ -91,7 +92,8 @@ bool TailKeys::is_strict(const Name& name) const {
                                      : strict.contains(name) && !loose.contains(name);
 }
 
-// Decoding could fail only for a database that is no longer configured, which recovery refuses.
+// The result of decoding is ignored. It could fail only for a database that is no longer
+// configured, and a node with such data does not start.
 const TailKeys& Tail::keys() const {
   if (std::exchange(decoded_version_, state_.tail_version()) == state_.tail_version()) return keys_;
   keys_ = {};
@@ -155,7 +157,7 @@ void Tail::add(uint64_t turn, const object::Change& change, Durability durabilit
   out.varint(change.key.size());
   const std::string_view head(bytes.data(), out.end());
   std::string& keys = state_.extend_tail(turn);
-  // A command often changes many elements of one key.
+  // Do not add the same key twice in a row, as a command that changes many of its elements would.
   const size_t key_bytes = head.size() + change.key.size();
   if (std::exchange(last_key_bytes_, key_bytes) == key_bytes && keys.size() >= key_bytes &&
       keys.ends_with(change.key) && keys.compare(keys.size() - key_bytes, head.size(), head) == 0) {
@@ -197,8 +199,9 @@ void Tail::freeze() {
 
 // ---- a frozen tail
 
-// The tail's term is raised to the installed one, because the keys may have committed changes of
-// that term, which whoever replaces them must have.
+// Adds the keys, and raises the tail's term to the installed term. The keys may have committed
+// changes of that term, and elections use the tail's term to find a replica that has those changes
+// before they overwrite the keys.
 void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
   const storage::HardState& hard_state = state_.hard_state();
@@ -254,7 +257,8 @@ void Tail::protect(const object::Change& change) {
     return;
   }
   if (!object::is_flush(change.kind)) return add(0, change, Durability::loose);
-  // A flush protects all keys that it covers, because replacing one would undo the flush for it.
+  // For a flush, protect every key of the tail that it removes. Otherwise discarding the tail would
+  // fetch such a key again, and so undo the flush.
   const std::set<TailKeys::Name> strict = keys().strict;
   for (const auto& [db, name, slot] : strict) {
     if (db == change.db && slot == change.slot) protect({.slot = slot, .db = db, .key = name});

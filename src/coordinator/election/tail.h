@@ -1,8 +1,9 @@
 // Tail is Raft's uncommitted log suffix for a replica that keeps no log: the keys whose changes are
 // not known to be committed. It keeps those changes from spreading (docs/internals/elections.md).
 //
-// Invariant: every strict change outside the tail is committed. Anti-entropy and read repair may
-// therefore merge whatever a replica sends them, provided that it sends no key of its tail.
+// Invariant: every strict change (one that needs a majority) outside the tail is committed.
+// Anti-entropy and read repair may therefore merge whatever a replica sends them, provided that it
+// sends no key of its tail.
 //
 // The tail is *live* during its term. Afterwards it is *frozen*, until an election adopts it or
 // discards it by replacing its keys with another replica's. It is *torn* while that is half done.
@@ -55,7 +56,7 @@ struct TailKeys {
 
 class Tail {
  public:
-  // Receives whether the data may leave this node.
+  // A callback that gets true if the keys may be sent, and false if they may still be discarded.
   using Shareable = std::move_only_function<void(bool)>;
 
   // The tail begins frozen. REQUIRES: the state outlives it.
@@ -88,10 +89,11 @@ class Tail {
   // ---- a frozen tail
   // Adds keys that are about to be copied.
   void extend(std::string_view keys);
-  // Call it before the keys change one by one, so that no election adopts them until resolve().
+  // Marks the tail as torn, so that no election adopts it until resolve(). Call it before its keys
+  // are changed one by one.
   void tear();
   void note_discard();
-  // Makes `keys` the whole tail, as turn 0 of the term.
+  // Replaces the tail's contents with `keys`, as turn 0 of `term`. The tail is then no longer torn.
   void resolve(const storage::Ballot& term, std::string keys);
   // Removes the keys of these slots, because another tail has them now or the slots are dropped.
   void remove(const object::SlotSet& slots);
@@ -103,14 +105,16 @@ class Tail {
   void allow_repairs(std::vector<object::NodeId> from) { repaired_by_ = std::move(from); }
 
   // ---- changes and requests of other nodes
-  // Exempts the key of a loose change from being discarded.
+  // Notes a loose change of a key in the tail. Discarding the tail then merges that key instead of
+  // replacing it, so that the change survives.
   void protect(const object::Change& change);
-  // Whether a repair must not be merged, because its key may be replaced afterwards.
+  // Whether a change from anti-entropy or read repair must be refused. It must if its key is in a
+  // frozen tail, because discarding the tail would lose the change. See allow_repairs().
   bool refuses_repair(const object::Change& change, const object::NodeId& from) const;
   // Calls `done`, perhaps at once, with whether the key may be sent to the node. It waits for the
   // key's pending commit. A key without a name stands for all keys of its slot.
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
-  // Does the same for all keys, and for a receiver outside the cluster.
+  // Like when_shareable(), but for all keys of the tail, and for a receiver outside the cluster.
   void when_committed(Shareable done);
 
  private:

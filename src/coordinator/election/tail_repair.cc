@@ -1,3 +1,5 @@
+// A *tail* is a replica's keys with uncommitted changes. No election adopts a *torn* tail, whose
+// keys are half replaced. A *loose* change needed no majority, and must not be discarded (tail.h).
 #include "coordinator/election/tail_repair.h"
 
 #include <utility>
@@ -15,7 +17,8 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kAccessTimeoutUs = 10'000'000;
-// Replaced keys leave the tail in batches, and less often if it is long and slow to rewrite.
+// Replaced keys are removed from the tail in batches. The delay grows with the number of keys,
+// because each removal rewrites the whole tail.
 constexpr uint64_t kRemovalDelayUsPerKey = 10;
 
 }  // namespace
@@ -23,8 +26,8 @@ constexpr uint64_t kRemovalDelayUsPerKey = 10;
 Async<Status> TailRepair::run(Task task) {
   QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.hard_state().promised == task.ballot);
   TailKeys own = parts_.tail.keys(), adopted;
-  // First let each source fetch this replica's loose changes of the adopted keys. If the copy is
-  // interrupted, the source's state will replace those keys, and the changes would be lost.
+  // First let each source fetch this replica's loose changes of the adopted keys. Otherwise an
+  // interrupted copy would lose them, because the keys are then overwritten with the source's.
   for (const AdoptedTail& tail : task.adopted) {
     if (!adopted.add(tail.keys, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
     ShareRequest offer{task.ballot, adopted.slots, std::vector(1, parts_.view().self_id())};
@@ -33,7 +36,8 @@ Async<Status> TailRepair::run(Task task) {
     Status status = co_await request_access(tail.source, std::move(offer));
     if (!status) co_return status;
   }
-  // Add the keys to this tail before a source shares them, because any pull may bring them.
+  // Add the adopted keys to this replica's tail before asking the sources for access. From then on
+  // any pull may bring their uncommitted changes here.
   for (const AdoptedTail& tail : task.adopted) parts_.tail.extend(tail.keys);
   if (task.discards_from) parts_.tail.note_discard();
   if (parts_.tail.keys().has_discards && (task.discards_from || !adopted.slots.empty()))
@@ -54,8 +58,9 @@ Async<Status> TailRepair::run(Task task) {
   co_return co_await pull(slots, task.sources);
 }
 
-// Copies an adopted tail atomically if it can be staged. Otherwise this replica's tail is marked as
-// torn, and the keys arrive when run() pulls their slots.
+// Copies an adopted tail atomically, by staging it in memory and applying it in one journal batch.
+// If it cannot be staged, this marks the replica's own tail as torn, and the keys arrive when run()
+// pulls their slots.
 Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   parts_.tail.extend({});
   const uint64_t tail_version = parts_.state.tail_version();
@@ -85,8 +90,9 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   co_return Status();
 }
 
-// Applies the staged keys, unless a loose change has altered the tail meanwhile. This resumes in
-// the same turn, so a failure marks the tail as torn in the same journal batch.
+// Applies the staged keys, unless a loose change has altered the tail meanwhile. On a failure it
+// marks the tail as torn. The coroutine resumes in the same pass of the event loop, so that mark is
+// in the same journal batch as any keys that were applied.
 Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
                                      uint64_t tail_version) {
   using Applied = repair::ReplicaAccess::Applied;
@@ -121,8 +127,9 @@ Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   co_return Status();
 }
 
-// Replaces this replica's uncommitted keys by the source's, once the source has caught up with the
-// other sources. If their tails prevent that, the whole slots are dropped and pulled again.
+// Overwrites this replica's uncommitted keys with those of `task.discards_from`. That node first
+// pulls the slots from the other sources. If their tails make that pull fail, this replica drops
+// the slots entirely, and run() pulls them again.
 Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const NodeId source = task.discards_from.value_or(NodeId());
   ShareRequest request{task.ballot, own.slots, task.sources};
@@ -135,7 +142,8 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
 }
 
 Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
-  // Mark the slots as repaired, because the source's keys may have turns that a rollback will undo.
+  // Record that the slots have changes from unknown turns, so that a later rollback checks them
+  // (divergence.h).
   own.slots.for_each([this](uint16_t slot) { parts_.shard.history().mark_repaired(slot); });
   parts_.shard.groups.erase_records(own.outcomes);
   object::SlotSet dropped = own.flushed;
@@ -157,8 +165,8 @@ Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
   co_return status;
 }
 
-// Each key leaves the tail as soon as its replacement is final. It may have brought loose changes
-// along, and a second replacement after an interruption would delete those.
+// With `is_final`, each key leaves the tail soon after it is overwritten. Otherwise a retry would
+// overwrite it again, and could delete loose changes that came with the first copy.
 Async<Status> TailRepair::replace_keys(std::vector<repair::KeyName> keys, NodeId source,
                                        bool is_final) {
   const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;

@@ -1,5 +1,6 @@
-// TailRepair carries out an election's decision about uncommitted changes: it replaces this
-// replica's discarded keys, and copies the adopted ones (docs/internals/elections.md, "Tails").
+// TailRepair carries out an election's decision about *tails*, the keys with uncommitted changes
+// (tail.h). It overwrites this replica's discarded keys with another replica's, and copies the
+// adopted ones (docs/internals/elections.md, "Tails").
 //
 // A copy is *staged*: it is read into memory and applied in one journal batch, so that no crash
 // leaves half a turn. Keys that are discarded or cannot be staged change one by one, and the tail
@@ -28,7 +29,7 @@ class TailRepair {
     Ballot ballot;
     std::vector<AdoptedTail> adopted;
     std::vector<object::NodeId> sources;  // Together they have all changes. They are sorted.
-    // The source of the keys of this replica's own tail, if that is discarded.
+    // If this replica's own tail is discarded, its keys are overwritten with this node's.
     std::optional<object::NodeId> discards_from;
     bool offers_own_changes = false;
     bool is_established = false;  // No election can adopt what this task discards.
@@ -43,7 +44,8 @@ class TailRepair {
   // that no election can adopt the discarded changes any more.
   runtime::Async<runtime::Status> replace(TailKeys own, object::NodeId source, bool is_final);
   runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources);
-  // Takes the keys whose replacement is final out of the tail. Call it after cancelling run().
+  // Removes the keys that replace() has overwritten with `is_final` from the tail. Call it after
+  // cancelling run().
   void remove_replaced();
   // The number of keys and flushed slots whose changes were discarded since the process started.
   uint64_t discarded() const { return discarded_; }

@@ -25,8 +25,9 @@ TermLeases::TermLeases(const ShardElectionParts& parts) : parts_(parts) {
 
 // ---- at the leader
 
-// Returns how many other voters must grant a lease: N - W, or all if W is no majority, because then
-// any of them could acknowledge a write. It uses the configured N, as the view may lag.
+// Returns how many other voters must grant a lease, so that the rest cannot acknowledge a write.
+// That is N - W if W is a majority, and otherwise all of them. N is the configured value, because
+// the ring may not have reached it yet.
 unsigned TermLeases::grants_needed() const {
   const cluster::ClusterView& view = *parts_.view;
   const unsigned others = view.quorum().replicas - 1;
@@ -85,7 +86,8 @@ void TermLeases::request(const object::NodeId& voter, std::vector<Entry> entries
       if (response->elements[i]) {
         note_grant(group, voter, requested_us);
       } else {
-        // An idle leader learns only from this that it has been deposed.
+        // The voter has refused, so check whether it follows a later term. An idle leader has no
+        // other way to learn that it has been deposed.
         group.confirm_term_with(voter);
       }
     }
@@ -105,7 +107,8 @@ void TermLeases::note_grant(Group& group, const object::NodeId& voter,
   update(group);
 }
 
-// Computes when the lease ends, from the oldest grant that it needs. Index 0 is this node's own.
+// Computes when the lease ends, from the oldest grant that it needs. With the newest grant first,
+// this node's own is at index 0, so that grant is at index `needed`.
 void TermLeases::update(Group& group) const {
   GroupLease& lease = group.lease();
   boost::container::small_vector<uint64_t, 8> grants(lease.requested_us.begin(),

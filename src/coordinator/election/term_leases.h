@@ -39,7 +39,8 @@ struct GroupLease {
 
 class TermLeases {
  public:
-  // A failover has to wait for the lease to end, so this is no longer than failure detection takes.
+  // The duration of a lease. A failover has to wait for the lease to end, so it does not exceed the
+  // time that failure detection takes.
   static constexpr uint64_t kLeaseUs = 400'000;
 
   // Serves PeerService::term_lease from now on. REQUIRES: the parts outlive it.
@@ -55,7 +56,8 @@ class TermLeases {
   }
   // Releases all leases, and requests no more.
   void give_up();
-  // REQUIRES: `now_us` is from Clock::latest_us(), and not earlier than the client's request.
+  // Whether this node has the group's lease. REQUIRES: `now_us` is from Clock::latest_us(), and not
+  // earlier than the arrival of the client's request.
   static bool holds(const Group& group, uint64_t now_us);
 
   // ---- at a voter

@@ -53,7 +53,8 @@ class TermLog {
     acknowledge(term_.node, turn);
     return header;
   }
-  // The voter has accepted the turn, and so has all uncommitted turns before it.
+  // Notes that the voter has accepted the turn, which implies that it has all uncommitted turns
+  // before it. This may advance the commit index.
   void acknowledge(const object::NodeId& voter, uint64_t turn) {
     const auto at = std::ranges::find(group_.voters, voter);
     if (at == group_.voters.end()) return;
@@ -66,8 +67,9 @@ class TermLog {
     while (!strict_.empty() && strict_.front() <= turn) strict_.pop_front();
   }
 
-  // Whether a turn has timed out, so that it is uncommitted but before `first_pending_turn`. A turn
-  // with only loose changes must also be older than `opened_before_us`.
+  // Whether some turn has failed to commit: it is before `first_pending_turn`, so no reply waits
+  // for it any more, and yet no majority has it. A turn whose changes need no majority fails only
+  // if it was also opened before `opened_before_us`.
   bool has_failed(uint64_t first_pending_turn, uint64_t opened_before_us) const {
     if (uncommitted_.empty() || uncommitted_.front().first >= first_pending_turn) return false;
     return (!strict_.empty() && strict_.front() < first_pending_turn) ||

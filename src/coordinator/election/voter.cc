@@ -1,3 +1,5 @@
+// A replica's *tail* is its keys with uncommitted changes (tail.h). A term is *proposed* until a
+// majority has installed its initial state, and then *established*.
 #include "coordinator/election/voter.h"
 
 #include <algorithm>
@@ -48,7 +50,8 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
   return vote;
 }
 
-// A group that has promised nothing yet continues the ballots of the groups that it replaces.
+// Until its first promise, a new group uses the highest ballot that this replica has promised in
+// the groups that it replaces.
 Ballot Voter::promised() const {
   if (hard_state().is_active) return hard_state().promised;
   return parts_.shard.groups.promised_in(parts_.slots());
@@ -120,7 +123,8 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(hard_state().promised, turn);
 }
 
-// A turn's higher ballot is promised without a vote, because only an elected leader sends turns.
+// Decides whether this replica accepts the turn. If the turn's ballot is higher than the promised
+// one, the replica promises it without a vote, because only an elected leader sends turns.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
   const bool is_promised = hard_state().is_active && header.ballot == hard_state().promised;
@@ -146,8 +150,8 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 void Voter::accept(const TurnHeader& header) {
   QUORATE_ASSERT(recovery_.accepts_turns());
   if (hard_state().is_active && header.ballot == hard_state().promised && header.turn > position_) {
-    // With W <= N/2, keep turns without keys out of the tail. They would hold up the change feeds
-    // while the cluster has no majority.
+    // With W <= N/2, a turn without keys is not added to the tail. Change feeds wait for the tail
+    // to commit, so such a turn would block them while the cluster has no majority.
     const bool has_keys =
         header.keys && (!header.keys->empty() || parts_.view().has_strict_writes());
     if (has_keys) parts_.tail.add(header.turn, *header.keys);
@@ -158,8 +162,9 @@ void Voter::accept(const TurnHeader& header) {
   receipts_.accept(header);
 }
 
-// Refuses a loose change during an election, or of a key with an uncommitted strict change. The new
-// leader may not have fetched it, and could then lose it by replacing the key.
+// Decides about a loose change, one that needs no majority. It is refused during an election, and
+// if its key has an uncommitted change that needs a majority. In both cases a new leader may
+// overwrite the key without having fetched the loose change, which would then be lost.
 bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
   const Ballot& ballot = hard_state().promised;
   const bool is_electing = ballot != hard_state().installed && ballot.node != from &&
@@ -182,7 +187,8 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
-  // An established term's tail is committed, and needs no copy.
+  // Once the term is established, the tail that it has adopted is committed. The ordinary catch-up
+  // brings those keys, so they are not copied here.
   if (committed_) request.tail.clear();
   if (hard_state().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     waiting_.push_back(reply);
@@ -204,8 +210,9 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
           request.rollback.ballot != parts_.history().rollback.ballot);
 }
 
-// A voter catches up before it installs a proposed term, so that a majority has every committed
-// change. Then an absent voter's tail can still be replaced if the leader loses its disk.
+// Installs the term. If it is only proposed, the voter first catches up with the leader, so that a
+// majority has every committed change. Even if the leader then loses its disk, some replica can
+// still overwrite the tail of a voter that missed the election.
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term;
   const bool catches_up = !committed_ && hard_state().installed != ballot;
@@ -251,8 +258,9 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
     status = co_await catch_up(ballot.node);
   }
   if (!status) co_return status;
-  // Empty the tail if the term is established, which this replica and the leader may achieve alone.
-  // Otherwise the keys stay in it, because a rival election may still adopt the discarded changes.
+  // Empty the tail if the term is established, or will be by this installation because this replica
+  // and the leader are a majority. Otherwise the keys stay in the tail, because a rival candidate
+  // may still adopt the discarded changes.
   const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
   parts_.tail.resolve(ballot, is_committed ? std::string() : parts_.tail.encoded());
   co_return status;

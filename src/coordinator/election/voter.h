@@ -1,6 +1,7 @@
 // Voter is a replica's side of elections (docs/internals/elections.md). It promises ballots,
 // installs terms, and decides which turns the replica accepts. It corresponds to an acceptor in
-// Paxos, or to a follower in Raft.
+// Paxos, or to a follower in Raft. A *turn* is Raft's log entry, and the *tail* is the replica's
+// uncommitted keys (tail.h). To *install* a term is to take over its initial state.
 //
 // Invariants:
 // - The promised ballot only grows, and a promise is synced before the candidate learns of it.
@@ -42,8 +43,8 @@ class Voter {
   uint64_t last_turn_us() const { return last_turn_us_; }
   Receipts& receipts() { return receipts_; }
 
-  // Returns the vote for this node or another one. If the request has a ballot and the vote is
-  // granted, the caller must sync the journal before anyone relies on it.
+  // Returns this replica's vote for the candidate, which may be this node. If the vote is granted
+  // and is no pre-vote, the caller must fsync the journal before anyone relies on it.
   Vote vote(const object::NodeId& candidate, const VoteRequest& request);
   void install(const object::NodeId& from, InstallRequest request,
                cluster::Responder<Installation> reply);
@@ -51,13 +52,15 @@ class Voter {
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
   bool accepts_loose_change(const object::Change& change, const object::NodeId& from) const;
-  // Notes that the promised candidate fetches this replica's keys, so this tail is adopted.
+  // Notes that the candidate which has this replica's promise fetches its keys. That candidate has
+  // adopted the tail, so installing its term must not discard it.
   void note_source() { is_source_ = true; }
   bool is_source() const { return is_source_; }
   // Cancels the installation of a term and the catch-up that follows it.
   void stop();
-  // A damaged replica may have forgotten its promises. It takes part in nothing until it has asked
-  // all other voters for theirs, which include every ballot that can have won.
+  // A damaged replica may have forgotten its promises. It neither votes nor installs a term until
+  // it has asked all other voters for their promised ballots, and has promised the highest. No
+  // higher ballot can have won an election.
   bool may_have_forgotten_promises() const;
   void relearn_promises();
   // The replica has turned out to be damaged while it runs.
@@ -88,8 +91,9 @@ class Voter {
   runtime::Async<runtime::Status> installation_, poll_;
   std::function<void(runtime::Status)> end_catch_up_;  // It ends the wait of catch_up().
   bool is_source_ = false, has_polled_ = false;
-  // Whether this replica has failed an InstallRequest on purpose. It does so once after it may have
-  // lost writes, because the leader then sends its transaction records again.
+  // Whether this replica has deliberately failed an InstallRequest. A replica that may have lost
+  // writes fails the first one, because the leader includes its transaction records only after a
+  // failure.
   bool has_requested_records_ = false;
   std::vector<cluster::Responder<Installation>> waiting_;  // for the end of the installation
 };

@@ -8,7 +8,6 @@ namespace {
 
 using cluster::ClusterView;
 
-// Whether the same members hold copies of the slot.
 bool same_replicas(const ClusterView& now, const ClusterView& before, uint16_t slot) {
   const auto of = now.replicas(slot), was = before.replicas(slot);
   return std::ranges::equal(of, was, [&](auto left, auto right) {
@@ -81,7 +80,8 @@ void SettledSlots::unsettle(uint16_t slot) {
   if (settled_.contains(slot)) retry_us_ = kRetryFirstUs;
   settled_.remove(slot);
   claimed_.reset(slot);
-  // A running pull stops counting towards the limit, because its source may be down.
+  // A running pull of the slot no longer counts towards kPullsMax, because its source may be down
+  // and would block other pulls.
   if (settling_[slot]) --settling_count_;
   settling_.reset(slot);
   if (queued_[slot] || !view_->self_leads(slot)) return;

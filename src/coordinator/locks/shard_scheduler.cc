@@ -92,7 +92,8 @@ runtime::Status ShardScheduler::end_turn() {
   disk_waits_.write.begin(++turns_, journal.end_position() - journal.written_position());
   runtime::Status status = store_.end_turn();
   disk_waits_.write.end();
-  // Changes that could not be written must not reach other nodes either. A later turn sends them.
+  // Replicate the turn only if its journal write has succeeded. Otherwise a later turn sends its
+  // changes.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
   if (!deferred_replies_.empty() || !journal_waiters_.empty() || awaited_sets_ != 0)
     release_waiters();
@@ -100,8 +101,9 @@ runtime::Status ShardScheduler::end_turn() {
   return status;
 }
 
-// Publishes the fsync that replies wait for, so that a hanging disk is detected. Calling this once
-// per turn is enough, because the end of an fsync causes a turn.
+// Records in `disk_waits_` which fsync the replies wait for, so that another thread can detect a
+// hanging disk. One call per pass of the event loop is enough, because the end of an fsync wakes
+// the loop.
 void ShardScheduler::note_awaited_sync() {
   if (!syncs_always_ && sync_waiters_.empty()) return disk_waits_.sync.end();
   const storage::Journal& journal = store_.journal();

@@ -21,8 +21,8 @@ SlotLock::SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
     visit.keys.push_back(key);
     visit.slots.push_back(key.slot);
   }
-  // A long transaction always registers on shard 0. A request for all slots then waits for it
-  // there, before that request has locked any shard.
+  // A long transaction always registers on shard 0, even without a key there. A transaction that
+  // locks all slots begins on shard 0, so it waits for the long one before it blocks any shard.
   if (stay == SlotLockTable::Stay::extended) visits_[0].shard = origin.shards()[0];
   std::erase_if(visits_, [](const Visit& visit) { return visit.shard == nullptr; });
   for (Visit& visit : visits_) {
@@ -77,7 +77,8 @@ void SlotLock::acquire_next(Visit& visit) {
 
 void SlotLock::load_all(Visit& visit) {
   storage::ShardStore& store = visit.shard->store();
-  // Each shard makes room for twice its even share of the writes.
+  // Reserve journal space for the writes. Their split among the shards is unknown, so each reserves
+  // twice the average.
   if (writes_)
     store.journal().make_room(std::min(written_bytes_, 2 * written_bytes_ / visits_.size()));
   if (writes_ && !store.write_refusal().empty()) {
@@ -133,15 +134,17 @@ bool SlotLock::end(bool changed) {
   if (transaction_id_ != 0 && (changed || all_slots_)) {
     unsynced_ = std::make_shared<std::atomic<size_t>>(visits_.size());
   }
-  // Journal the end of the transaction on the origin shard, because the reply waits only for that.
+  // The origin shard journals the end of the transaction even if it has none of the keys, because
+  // the reply waits only for the origin's journal.
   const auto own = std::ranges::find(visits_, &origin_, &Visit::shard);
   if (own != visits_.end()) {
     release(*own, changed);
   } else if (changed && transaction_id_ != 0) {
     mark_done(origin_);
   }
-  // A script has changed keys of the origin in this turn. Release the other shards only once the
-  // journal has those changes, so that no end marker is written before them.
+  // A script that locked all slots may have changed keys on the origin shard that are not journaled
+  // yet. Release the other shards only once they are, because each then writes the transaction's
+  // end marker, which must not precede any of its changes.
   if (all_slots_ && changed && transaction_id_ != 0 && visits_.size() > 1) {
     origin_.after_journal([self = shared_from_this()] { self->release_elsewhere(true); });
   } else {
@@ -158,8 +161,9 @@ void SlotLock::release_elsewhere(bool changed) {
   }
 }
 
-// Journals the end marker. It must not become durable before the other shards' changes, so their
-// journals become dependencies, unless appendfsync always has synced them already.
+// Journals the marker that ends the transaction. It must not become durable before the changes on
+// the other shards, so this shard's journal is made to depend on theirs (JournalDependencies).
+// Under appendfsync always, those changes are on disk already.
 void SlotLock::mark_done(ShardScheduler& shard) {
   storage::CommitRecords& records = shard.store().commit_records();
   boost::container::small_vector<unsigned, 8> others;

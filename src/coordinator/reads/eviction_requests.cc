@@ -90,7 +90,7 @@ void EvictionRequests::send(const object::NodeId& to, Batch batch) {
               });
 }
 
-// A key that the response does not cover has failed.
+// Handles the leader's outcomes. A key for which the response has no outcome counts as failed.
 void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) {
   const bool had_failed = !failed_.empty();
   const uint64_t now_us = scheduler_.loop().clock().monotonic_us();

@@ -1,9 +1,9 @@
-// EvictionRequests lets a follower whose memory is full ask the leaders of its chosen keys to evict
-// them, and serves such requests from others (storage/store/removal/eviction_request.h).
+// EvictionRequests lets a follower whose memory is full choose keys and ask their leaders to evict
+// them. It also serves such requests from others (storage/store/removal/eviction_request.h).
 //
-// The requests of a turn form one batch for each leader. The replica counts a key as freed until it
-// has applied the removal, which can be later than the response. Thread: the shard's. See
-// docs/internals/eviction.md, "In a cluster".
+// The requests of one pass of the event loop form one batch for each leader. The follower counts a
+// key's memory as freed from the request on, until it applies the removal, which can be later than
+// the response. Thread: the shard's. See docs/internals/eviction.md, "In a cluster".
 #pragma once
 
 #include <deque>

@@ -58,7 +58,8 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  // Refuse a reader that knows other groups, because after a move other replicas may have commits.
+  // Refuse a reader whose view assigns the slots to other replica groups than this node's view. One
+  // of the two has missed a change of the ring, so the latest writes may be on other replicas.
   parts_.calls.serve(
       cluster::PeerService::quorum_read,
       [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
@@ -132,8 +133,8 @@ void QuorumReads::begin(const CheckRef& check) {
   }
 }
 
-// Whether a move has replaced the groups during the read. The old replicas, this one included, may
-// then have missed the writes of the new groups.
+// Whether a change of the ring has replaced the replica groups during the read. The old replicas,
+// this one included, may then have missed the writes of the new groups.
 bool QuorumReads::has_outlasted_groups(const Check& check) const {
   return check.view->groups().digest() != view_->groups().digest();
 }
@@ -153,7 +154,7 @@ bool QuorumReads::next_is_healthy(const Check& check) const {
          view_->is_healthy(check.view->member(check.candidates[check.next]).id);
 }
 
-// Requires one more response, because the current one is from a replica that has not caught up.
+// Requires one more response, because this one is from a replica that has not caught up.
 void QuorumReads::require_extra_response(const CheckRef& check) {
   if (!check->waits()) return;
   if (next_is_healthy(*check)) {
@@ -196,9 +197,9 @@ void QuorumReads::send(const BatchRef& batch) {
   arm_hedge_timer();
 }
 
-// A busy shard checks for late batches at the end of each turn; the timer is for an idle one. Its
-// period is coarse, because a timeout before the kernel's next tick adds half a microsecond or more
-// to every poll.
+// A busy shard checks for late batches in each pass of the event loop, so only an idle one needs
+// this timer. Its period is long, because a timer that is due before the kernel's next tick adds
+// half a microsecond or more to every poll.
 void QuorumReads::arm_hedge_timer() {
   if (hedge_ != nullptr || in_flight_.empty()) return;
   const uint64_t now = parts_.scheduler.loop().clock().monotonic_us();
@@ -211,7 +212,6 @@ void QuorumReads::arm_hedge_timer() {
   });
 }
 
-// Sends hedged requests for the batches whose responses are late.
 void QuorumReads::hedge_late_batches() {
   const uint64_t now = parts_.scheduler.loop().clock().monotonic_us();
   const uint64_t delay_us = response_times_.hedge_delay_us();
@@ -308,8 +308,8 @@ void QuorumReads::one_agrees(const CheckRef& check) {
   if (--check->missing == 0) agreed(check);
 }
 
-// The replica's state is merged into the local key. If the two still differ, the replica lacks
-// something, and is repaired in turn.
+// Continues a check after the replica's state was merged into the local key. If the two still
+// differ, the replica lacks something, so it is sent the local state.
 void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint64_t theirs) {
   if (!check->done) return;
   parts_.scheduler.when_ready(
@@ -320,8 +320,9 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         const bool spared = runtime::mutant(runtime::Mutant::write_back_removed);
         const uint64_t ours = digest_of(check->key);
         if (spared || ours == theirs) return after_repair(check, ours);
-        // A key may stay absent on one side even after the repair, if its tombstone was purged or a
-        // disk has lost it. So the same state is sent to a replica only once.
+        // If the key is absent on one side, send the replica the same state only once, and then
+        // count it as agreeing. The digests may never match, because a tombstone was purged or a
+        // disk lost the key.
         const bool missing = theirs == 0;
         if (missing || (ours == 0 && check->digest == 0)) {
           if (std::ranges::count(check->offered, std::pair(from, ours)) != 0)
@@ -378,8 +379,8 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   parts_.replicator.access().when_shareable(to, check->key, std::move(push));
 }
 
-// The replica that differed now has the local state. That is enough if it was the only one needed
-// and W is at most two. Otherwise the read starts again.
+// The replica that differed now has the local state. That completes the read if no other response
+// is missing, and R and W are at most 2. Otherwise the read starts again.
 void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
   if (!check->done) return;
   parts_.scheduler.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
@@ -408,8 +409,9 @@ void QuorumReads::restart(const CheckRef& check) {
   begin(again);
 }
 
-// The extra replica did not respond: it is no longer healthy, or does not know this node yet.
-// Gossip will soon correct one of the two views, so the read is retried after a delay.
+// Retries the read after a delay, because a replica that was asked in addition to the quorum did
+// not respond. It is no longer healthy, or does not know this node yet, and gossip will soon report
+// either.
 void QuorumReads::restart_later(const CheckRef& check) {
   later_.push_back(check);
   parts_.scheduler.loop().start_once(restart_timer_, kReadRestartUs, [this] {
@@ -427,9 +429,10 @@ void QuorumReads::agreed(const CheckRef& check) {
   });
 }
 
-// Ends the read, unless the key has changed meanwhile in an unsafe way. A local change is safe,
-// because the reply waits for its commit. Another node's change is on two replicas, which is enough
-// if W is at most 2 and no holder of a read lease can lack it.
+// Ends the read once the quorum agrees. If the key has changed meanwhile, the read succeeds only if
+// W is at most 2 and the new value is safe to show. A local change is safe, because the reply waits
+// for its commit. Another node's change already has two copies, and is safe unless the holder of a
+// read lease may lack it.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
   if (digest_of(check->key) == check->digest) return finish(check, {});
   if (!two_copies_are_quorum()) {
@@ -525,7 +528,8 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
       }
     }
     is_withheld_ = is_withheld_ || !reads_.parts_.replicator.may_vouch(from_, requested.key);
-    // Wait until the key's changes have committed, because even `same` would confirm them.
+    // Respond only once the key's changes have committed. Even the result `same` would let the
+    // reader count this replica as a copy of them.
     reads_.parts_.replicator.access().when_shareable(
         from_, requested.key, [self = shared_from_this()](bool is_shareable) {
           self->is_withheld_ |= !is_shareable;
@@ -535,10 +539,12 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   void one_done() {
     if (--missing_ != 0) return;
     if (is_withheld_) return reply_({});  // The requester turns to another replica.
-    // The response `same` vouches for a durable copy, so it waits for the journal.
+    // Respond only once the journal has the keys' changes, because the reader counts the result
+    // `same` as a durable copy.
     reads_.parts_.scheduler.after_journal([self = shared_from_this()] { self->await_holders(); });
   }
-  // The reader may show these changes, so wait until all holders of read leases have them.
+  // The reader may return these keys to its client, so first wait until all holders of read leases
+  // have their changes. Otherwise a later read at a holder could return an older value.
   void await_holders() {
     if (runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) return respond();
     std::vector<uint16_t> slots;

@@ -90,7 +90,8 @@ object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet sl
   const ClusterView::Place place = view_->find(to);
   object::SlotSet shared;
   slots.for_each([&](uint16_t slot) {
-    // Grant no lease during a transaction, because the replica may have missed its intent.
+    // Grant no lease on a slot with a prepared transaction, because the replica may have missed the
+    // intent that tells it which keys not to read.
     if (parts_.store.elections().intents().has_intent_in(slot)) return;
     if (view_->holds(slot, place) && !parts_.store.damage().is_damaged(slot)) shared.add(slot);
   });
@@ -113,8 +114,8 @@ ReadLeaseGrantor::Holder& ReadLeaseGrantor::extend(const NodeId& node) {
       parts_.replicator.set_lease_holder(node, true);
     }
   }
-  // Add the time that this turn has taken so far. Timers count from its start, which may precede
-  // the holder's request, and the lease must not end here before it ends there.
+  // The lease must not end here before it ends at the holder. Timers count from the start of this
+  // pass of the event loop, which may precede the holder's request, so add the time since then.
   const runtime::Clock& clock = parts_.loop.clock();
   const uint64_t late_us = clock.latest_us() - clock.monotonic_us();
   holder.expiry = parts_.loop.start_timer(kReadLeaseUs + late_us, 0, [this, node] {
@@ -160,7 +161,8 @@ void ReadLeaseGrantor::revoke(const NodeId& node) {
   send_revocation(node, at->second.term);
 }
 
-// Callers may iterate over the holders, because a call that fails at once erases none.
+// Sends the revocation, and repeats it until the holder responds or its lease expires. It is safe
+// to call while iterating over holders_, because a call that fails at once erases no holder.
 void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
   auto done = [this, node, term](const auto& response) {
     Holder* const holder = find(node, term);

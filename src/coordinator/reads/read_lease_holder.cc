@@ -14,9 +14,11 @@ namespace {
 constexpr uint64_t kReadLeaseRenewalUs = 100'000;
 // The holder stops using a lease 2 % early, because the two clocks may run at rates 1 % apart.
 constexpr uint64_t kReadLeaseUsableUs = kReadLeaseUs / 100 * 98;
-// A lease makes writes wait for this replica, so it is not renewed this long after the last read.
+// A lease is given up once no read has used it for this long, because it makes writes wait for this
+// replica.
 constexpr uint64_t kReadLeaseIdleUs = 5'000'000;
-// Pending keys are tracked in this many hash buckets. A collision only sends a read to the leader.
+// Keys with uncommitted (pending) changes are tracked in this many hash buckets. A collision only
+// sends a read to the leader.
 constexpr size_t kPendingCells = 16'384;
 
 }  // namespace
@@ -127,7 +129,8 @@ object::SlotSet ReadLeaseHolder::readable_slots(uint64_t now_us) {
   return slots;
 }
 
-// Only the leader's clock decides whether a key or a field has expired.
+// Whether the key or one of its fields may expire within the duration of a lease. Such a key is not
+// read here, because only the leader's clock decides whether it has expired.
 bool ReadLeaseHolder::expires_soon(const object::Key& key) const {
   const storage::Entry* const entry = parts_.store.find(key);
   if (!storage::is_visible(entry)) return false;
@@ -189,7 +192,8 @@ void ReadLeaseHolder::request(Lease& lease) {
 void ReadLeaseHolder::granted(Lease& lease, uint64_t requested_us, LeaseResponse response) {
   if (response.term == 0) return lease.drop();
   if (std::exchange(lease.term, response.term) != response.term) {
-    // This is a new lease. Writes did not wait for this replica since the old one, so start afresh.
+    // This is a new lease, not a renewal. Writes did not wait for this replica between the two
+    // leases, so every slot must be verified again.
     lease.held = {};
     lease.grant.reset();
     lease.committed = lease.last_pending = 0;
@@ -217,7 +221,8 @@ void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
 }
 
 // Starts to hold the granted slots whose version vectors equal the leader's, and pulls the others.
-// A slot is skipped if this replica has voted for another node since, which may commit changes.
+// A slot is skipped if this replica has since voted for another node, because that node may commit
+// changes without regard to the lease.
 void ReadLeaseHolder::verify_new_slots(Lease& lease) {
   const std::optional<LeaseResponse> grant = std::exchange(lease.grant, std::nullopt);
   if (!grant) return;
@@ -269,8 +274,9 @@ bool ReadLeaseHolder::note_change(const object::Change& change, uint64_t key_has
   return true;
 }
 
-// A repair may bring one key of a turn whose other keys have not arrived here yet. So all keys
-// count as pending until the leader's current last turn has committed.
+// Stops holding a slot that a repair has changed. The repair may have brought one key of an atomic
+// write whose other keys have not arrived yet. So no key of any slot is read under this lease until
+// all that the leader has written so far has committed.
 void ReadLeaseHolder::merged(uint16_t slot) {
   Lease* const lease = active_ ? lease_for(slot) : nullptr;
   if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;

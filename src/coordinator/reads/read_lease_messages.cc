@@ -4,7 +4,8 @@
 
 namespace quorate::coordinator {
 
-// The hash is a sum, because nodes number their actors differently and so order the runs otherwise.
+// The hash is a sum, so that the order of the clock's runs does not matter. That order differs
+// between nodes, because each numbers the actors in its own way.
 uint64_t clock_digest(const object::CausalContext& clock, object::Dot last,
                       const object::ActorTable& actors) {
   uint64_t sum = 0;

@@ -15,7 +15,7 @@
 
 namespace quorate::coordinator {
 
-// A slot that was added to a lease, with the leader's slot clock at that moment.
+// A slot that was added to a lease, with the leader's version vector of it at that moment.
 struct GrantedSlot {
   uint16_t slot = 0;
   uint64_t last_dot = 0;  // the last dot that the leader has issued
@@ -69,8 +69,8 @@ struct LeaseNotice {
   }
 };
 
-// A hash of a slot clock that is the same on every node. It ignores the dots of `last.actor` that
-// follow `last`.
+// Returns a hash of a slot's version vector that is the same on every node. It ignores the changes
+// that `last.actor` made after `last`.
 uint64_t clock_digest(const object::CausalContext& clock, object::Dot last,
                       const object::ActorTable& actors);
 

@@ -53,7 +53,8 @@ bool SlotSweep::all_healthy() const {
   });
 }
 
-// During a move, a member may still need a slot from any node that has it.
+// No slot is dropped while the ring changes, because a member may still need it from any node that
+// has it.
 bool SlotSweep::may_drop_slots() const {
   return all_healthy() && !view_->is_moving() &&
          std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
@@ -62,8 +63,9 @@ bool SlotSweep::may_drop_slots() const {
 }
 
 void SlotSweep::tick() {
-  // Pull again the damaged slots that were dropped and are still missing. A learner counts in no
-  // quorum, so it drops a damaged slot without asking, and SlotTransfer pulls it again.
+  // Pull the damaged slots that were dropped and are still missing. A node that is only gaining the
+  // slot (a learner) counts in no quorum, so it drops a damaged slot without checking the other
+  // replicas, and SlotTransfer pulls it again.
   for (const auto& [slot, lost] :
        std::vector(store_.damage().all().begin(), store_.damage().all().end())) {
     if (view_ == nullptr) break;
@@ -143,7 +145,8 @@ void SlotSweep::tick_cache() {
     if (++cache_waited_ticks_ < cache_delay_ticks_ || !cache_.round.expired()) return;
     send_round(cache_);
   }
-  // Each round makes the other members sync their journals, so rounds are few and large.
+  // Start a round only when a full batch of slots is due, because each round makes the other
+  // members fsync their journals.
   if (cache_slots_due_ >= std::min(slots, repair::kComparedSlotsMax)) note_cache_slots();
 }
 
@@ -175,7 +178,8 @@ bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const uint64_t kept = last.checkpoints == checkpoints ? last.kept : 0;
   const uint64_t enough = std::max(threshold.tombstones, entries / threshold.entries_per_tombstone);
   if (entries < live + kept + enough) return false;
-  // A slot that is unchanged since its last sweep needs none: the next checkpoint erases the rest.
+  // A slot that is unchanged since its last sweep is not swept again. The next checkpoint erases
+  // the tombstones which that sweep had to keep.
   return repair::dots_in(store_.clocks().clock(slot)) != last.dots;
 }
 
@@ -237,7 +241,8 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
   if (--round.missing == 0) query_regions(of);
 }
 
-// Only tombstones wait for other regions. A slot may be dropped without them.
+// Asks the linked regions which slots' tombstones may be purged. A slot that is to be dropped
+// entirely does not need their confirmation.
 void SlotSweep::query_regions(const std::shared_ptr<Round>& round) {
   if (!view_->regions().is_linked()) return end_queries(round);
   QUORATE_ASSERT(regions_ != nullptr);

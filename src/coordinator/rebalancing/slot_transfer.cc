@@ -9,7 +9,8 @@ namespace quorate::coordinator {
 
 namespace {
 
-// The poll is frequent because elections and deliveries are short, and no leases exist meanwhile.
+// The interval at which a move checks whether the elections have ended and the changes are
+// delivered. It is short, because both are quick, and reads have no leases until the move ends.
 constexpr uint64_t kPollUs = 20'000;
 constexpr uint64_t kRoundPauseUs = 100'000;
 
@@ -84,7 +85,8 @@ std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   return sources;
 }
 
-// Any N - W + 1 replicas together have every write with W copies. This node may be one of them.
+// Returns how many other previous replicas must be pulled from. Any N - W + 1 of them together have
+// every write with W copies, and this node counts if it is one of them.
 size_t SlotTransfer::sources_needed(uint16_t slot) const {
   const auto replicas = view_->source_list(slot);
   const cluster::Quorum& quorum = view_->source_quorum();
@@ -119,8 +121,9 @@ void SlotTransfer::start_slots() {
   if (all && round_began_us_) end_round();
 }
 
-// In the handover a failed pull is ignored if W was a majority, because the elections have brought
-// those writes. A previous replica whose uncommitted changes were discarded refuses the pull.
+// In the handover a failed pull is ignored if W was a majority, because the elections have already
+// brought every acknowledged write. Such failures are expected: a previous replica refuses the pull
+// while it has uncommitted changes that an election has discarded.
 void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
   --pulls_in_flight_;
   const cluster::Quorum& before = view_->source_quorum();

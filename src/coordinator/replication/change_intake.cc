@@ -20,8 +20,8 @@
 namespace quorate::coordinator {
 
 // ChangeChunk collects a few changes of a batch, so that their keys can be prefetched together
-// instead of stalling on one cache miss after the other. It accepts only the kinds of change that
-// point into nothing but the batch.
+// instead of stalling on one cache miss after the other. It accepts only the kinds of change whose
+// string views all point into the batch, so that they stay valid while further changes are decoded.
 class ChangeChunk {
  public:
   struct Item {
@@ -122,9 +122,10 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     return *intake_.store().workers().memory_waiters;
   }
 
-  // Whether the batch must wait for free memory. Under `maxmemory` only those with `repairs` set
-  // do, so that one slow disk does not delay other writers. Without it all do, or the kernel might
-  // kill the process. All wait for the compressor, which is quick and avoids needless evictions.
+  // Whether the batch must wait for free memory. With `maxmemory`, a shortage delays only batches
+  // with ChangeSender::repairs, so that one slow disk does not delay other writers. Without
+  // `maxmemory` it delays all, or the kernel might kill the process. Every batch waits while
+  // compression lags, because that is brief and avoids needless evictions.
   bool waits_for_memory() const {
     if (!memory_waiters().empty() || memory_waiters().is_compressor_behind()) return true;
     const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;
@@ -144,7 +145,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
         });
   }
 
-  // Copies the body in the rare case that it is decoded later.
+  // Copies the body. That is needed only in the rare case that it is decoded after start() returns.
   void keep_body() {
     kept_body_ = body_;
     reader_.emplace(std::move(*object::ChangeReader::open(kept_body_)));
@@ -241,7 +242,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     one_done({});
   }
 
-  // With keep_slot_order(), returns an empty list for each slot in which some change has to wait.
+  // Returns the slots whose changes must be queued to keep their order (keep_slot_order()), because
+  // one of them has to wait. Each slot maps to an empty list, which the caller fills.
   SlotParts slots_to_delay(std::span<const object::ActorId> handles) {
     SlotParts parts;
     const SlotQueues* const queues = intake_.slot_queues_.get();

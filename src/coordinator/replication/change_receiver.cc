@@ -93,8 +93,9 @@ ChangeIntake::Done ChangeReceiver::responder(const ChangeMessage& message,
     if (applied == Applied::malformed) return reply.with_byte(Verdict::malformed);
     if (applied == Applied::later) return reply.with_byte(refusal);
     if (replicator_.leases_ == nullptr) return reply.with_byte(Verdict::applied);
-    // The acknowledgement of a read repair waits until the holders of read leases have this node's
-    // turns, because the repair may carry one of its uncommitted changes back.
+    // Acknowledge a read repair only when the holders of read leases have all of this node's
+    // changes. The repair may bring back an uncommitted change of this node, which the reader then
+    // returns to its client.
     const uint64_t turn = is_copy ? 0 : replicator_.tracker_.last_turn();
     replicator_.leases_->after_holders(turn, [reply] { reply.with_byte(Verdict::applied); });
   };
@@ -103,8 +104,9 @@ ChangeIntake::Done ChangeReceiver::responder(const ChangeMessage& message,
 bool ChangeReceiver::admit(const object::Change& change, const ChangeSender& from) {
   Elections* const elections = replicator_.elections_;
   if (elections == nullptr) return true;
-  // A leader's turn may also carry loose writes for groups that it does not lead. Those are checked
-  // if an election has yet to decide about the slot.
+  // Elections::accept() has checked a leader's message already. But the message may also carry
+  // writes without a majority quorum for slots that its sender does not lead. So each change is
+  // still checked if its slot has uncommitted changes that await an election.
   if (from.is_elected && !elections->is_stale({{}, 0, change.slot, change.db})) return true;
   return elections->admit(change, from.node, from.repairs && !from.is_elected);
 }

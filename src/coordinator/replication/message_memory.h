@@ -35,8 +35,9 @@ class MessageMemory {
     used.clear();
     kept_.push_back(std::move(used));
   }
-  // Moves a short message out of a much larger buffer. The message may stay queued for an
-  // unresponsive replica, and queues are limited by size, not by capacity.
+  // Copies a short message out of a much larger buffer, and returns that buffer to the pool. The
+  // message may stay queued for an unresponsive replica, and the queue's limit counts only the
+  // sizes of messages, not their capacities.
   void fit(std::string& message) {
     if (message.capacity() <= 2 * message.size() + kSlackBytes) return;
     std::string exact(message);

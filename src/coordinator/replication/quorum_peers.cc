@@ -8,13 +8,15 @@
 namespace quorate::coordinator {
 namespace {
 
-// At this interval all replicas get a turn at once, so that their round trips are measured.
+// At this interval, a turn is sent to all replicas without delay, so that their round trips can be
+// measured.
 constexpr uint64_t kRoundTripProbeUs = 50'000;
 constexpr uint64_t kCopiesAwaitedUs = 100'000;
 
 }  // namespace
 
-// An idle shard sends to all replicas at once, because no further turn would share the write.
+// An idle shard sends to all replicas without delay, because no further turn would come to share
+// the socket write.
 void QuorumPeers::choose(std::span<const ReplicaMap::Requirement> quorums, uint64_t now_us) {
   const bool is_busy =
       now_us < std::exchange(last_turn_us_, now_us) + cluster::PeerLinks::kDeferredUs;

@@ -1,6 +1,7 @@
 // QuorumPeers chooses the replicas to which the leader sends a turn's changes at once: the holders
 // of read leases, and the quickest replicas that complete the quorum. The others get several turns
-// in one write, which saves most of their system calls (docs/internals/cluster.md, "A request").
+// (Raft's log entries) in one socket write, which saves most of their system calls
+// (docs/internals/cluster.md, "A request").
 //
 // The choice affects only latency. Thread: the shard's. Units: microseconds.
 #pragma once
@@ -20,7 +21,7 @@ class QuorumPeers {
   explicit QuorumPeers(const WriteQuorumTracker& tracker) : tracker_(tracker) {}
 
   void add_peer() { peers_.emplace_back(); }
-  // Chooses for the turn that was just opened.
+  // Chooses the replicas that get the turn which was just opened without delay.
   void choose(std::span<const ReplicaMap::Requirement> quorums, uint64_t now_us);
   bool is_chosen(Peer peer) const {
     return chooses_all_ || peers_[peer].chosen_turn == tracker_.last_turn();

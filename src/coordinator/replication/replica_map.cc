@@ -25,7 +25,8 @@ class MapMaker {
       if (!view_.holds(slot, view_.self())) continue;
       const std::vector<Peer> replicas = others_of(view_.preference_list(slot));
       const auto other = view_.other_list(slot);
-      // The previous replicas stay peers, because turns in flight need their acknowledgements.
+      // During a change of the ring, the slot's previous replicas stay registered as peers, because
+      // writes in flight need their acknowledgements.
       const bool was_replica = std::ranges::contains(other, view_.self());
       if (was_replica) others_of(other);
       std::fill_n(&map_->group_of_slot[slot], range.size(), number_of(replicas));
@@ -36,7 +37,8 @@ class MapMaker {
  private:
   static constexpr Peer kNew = UINT32_MAX, kSelf = UINT32_MAX - 1;
 
-  // The regular replicas are in the group, too, so that they get changes once they are healthy.
+  // Makes the group for the slot's keys with a sloppy quorum. Besides the stand-ins it has the
+  // regular replicas, so that they get changes as soon as they are healthy.
   void add_stand_ins(uint16_t slot) {
     const auto stand_ins = view_.stand_ins(slot);
     if (stand_ins.front() != view_.self()) return;

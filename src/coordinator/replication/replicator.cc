@@ -84,7 +84,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   release_replies();
 }
 
-// Appends the group's requirement, adjusted to what this turn's changes need.
+// Appends the quorum that the current turn needs among the replicas of this ReplicaMap::Group.
 void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
   QUORATE_ASSERT(in_turn_[number] != 0);
   quorums.push_back(tracker_.groups()[number].for_copies(in_turn_[number]));
@@ -134,8 +134,9 @@ void Replicator::changed(const object::Change& change) {
   elections_->add(tracker_.last_turn() + 1, change, hash, durability);
 }
 
-// Whether a change of a TTL may omit the key's value, because every live replica has missed no
-// change and so has that value. A replica that is down catches up later if it lacks it.
+// Whether a change of a TTL may be sent without the key's value. It may if no live replica has
+// missed a change, because each then has that value. A replica that is down gets the value by
+// catching up.
 bool Replicator::has_base(const object::Change& change) const {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of(change);
   if (number == ReplicaMap::kNoGroup || elections_ == nullptr) return false;
@@ -156,7 +157,8 @@ void Replicator::end_turn(uint64_t position) {
   }
   turn_groups_.clear();
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  // Deadlines ascend, because a reply that waits for a turn also waits for all earlier ones.
+  // A turn's deadline is never before that of the previous turn, because its replies also wait for
+  // all earlier turns.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
   update_holder_limit();
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
@@ -285,13 +287,15 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       fall_behind(index, "it cannot decode them");
       return release_replies();
     case Verdict::lacks_base:
-      // The missing value may be in an earlier message, so resend in order once before giving up.
+      // The replica lacks the value whose TTL this message changes. An earlier message may have
+      // that value, so give up only if this one is refused again while it is first in the queue.
       if (std::exchange(at->lacked_base, true) && at == peer.queue.begin())
         return give_up(index, *at, TurnTerms::Refusal::not_yet);
       [[fallthrough]];
     case Verdict::later:
       if (!response) break;
-      // Stop if the term has ended. A replica that has dropped the group cannot report that.
+      // Stop resending if the turn's term has ended. This node must detect that itself, because a
+      // replica that has left the group responds `later`, never `superseded`.
       if (at->terms.has_ended(turn)) return give_up(index, *at, TurnTerms::Refusal::superseded);
       at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
@@ -300,8 +304,8 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
   parts_.loop.start_once(peer.retry, settings_.retry_us, [this, index] { resend(index); });
 }
 
-// Stops resending a turn that the replica has refused. If its changes survive, the replica gets
-// them by catching up.
+// Stops resending a turn that the replica has refused. Unless an election discards its changes, the
+// replica gets them by catching up.
 void Replicator::give_up(PeerIndex index, Message& message, TurnTerms::Refusal why) {
   const TurnTerms terms = message.terms;
   tracker_.rejected(index, message.turn);
@@ -345,7 +349,7 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
   if (std::exchange(send_window_was_full_, false) && on_send_window_open_) on_send_window_open_();
 }
 
-// Limits one replica's queue to a fraction of the shard's memory limit.
+// Returns the limit of one replica's queue, which is at most a fraction of the shard's memory.
 size_t Replicator::memory_share() const {
   constexpr uint64_t kMemoryDivisor = 8;
   const uint64_t memory = parts_.scheduler.store().settings().resident_bytes_max();
@@ -486,7 +490,8 @@ bool Replicator::keeps_up(const NodeId& node) const {
   const Peer& peer = **at;
   const uint64_t now = parts_.loop.clock().monotonic_us();
   if (peer.queue.empty()) return !peer.lag.is_slow(0, now);
-  // A replica loses its read lease early enough that the oldest write does not time out.
+  // A replica stops counting as keeping up after half the write timeout, so that it loses its read
+  // lease before the oldest write that waits for it times out.
   return now < peer.queue.front().since_us + settings_.write_timeout_us / 2 &&
          !peer.lag.is_slow(peer.queue.front().overtaken_us, now);
 }

@@ -26,7 +26,8 @@ void SendWindowQueue::when_open(Slots slots, runtime::Task task) {
   arm_timer();
 }
 
-// The changes of one waiter count against the send window before the next waiter is checked.
+// Runs the waiting writes one at a time, and checks the send window again after each, because its
+// changes may have filled it.
 void SendWindowQueue::resume() {
   while (!waiters_.empty() && are_open(waiters_.front().slots)) {
     runtime::Task task = std::move(waiters_.front().task);

@@ -33,7 +33,8 @@ void TurnTerms::on_acknowledged(const object::NodeId& receiver, uint64_t turn) c
   for (const Term& term : terms_) term.group->acknowledge(*term.log, receiver, turn);
 }
 
-// A refusal does not say which of several terms is stale. Installing each again reveals that.
+// If the message has several terms, `superseded` does not say which of them is stale. So no group
+// steps down yet: each sends another InstallRequest, whose response tells.
 void TurnTerms::on_refused(const object::NodeId& receiver, Refusal why) const {
   const bool is_superseded = why == Refusal::superseded && terms_.size() == 1;
   for (const Term& term : terms_) term.group->on_refused(*term.log, receiver, is_superseded);

@@ -26,7 +26,8 @@ void WriteQuorumTracker::set_groups(std::shared_ptr<const ReplicaMap> map,
   if (!keeps_sets) renumber_sets();
 }
 
-// Replies wait for all groups while there are stand-ins, because a slot then has two groups.
+// Assigns each group of replicas a bit of ReplicaSets, so that a reply can wait for its own groups
+// only. That is switched off while there are stand-ins, because a slot then has two groups.
 void WriteQuorumTracker::renumber_sets() {
   is_divided_ = groups_.size() > 1 && map_->view == nullptr;
   renumbered_turn_ = last_turn() + 1;
@@ -131,7 +132,8 @@ unsigned WriteQuorumTracker::copies(uint16_t slot, uint64_t turn) const {
   const ReplicaMap::Group& group = groups_[number];
   const auto have = static_cast<unsigned>(std::ranges::count_if(
       group.others.peers, [&](Peer peer) { return replicas_[peer].progress.has(turn); }));
-  // If this node is not in the preference list, one other replica stands for the local copy.
+  // If this node is not in the preference list, its own copy does not count. Callers add one for
+  // that copy, so subtract one here.
   return have - (group.own ? 0 : std::min(have, 1U));
 }
 

@@ -206,8 +206,9 @@ object::CausalContext KeySpace::seen(const KeyRef& ref) const {
   return seen;
 }
 
-// Joins a string in pieces into one version unless `seen` covers all pieces, because a client that
-// has missed a piece has not seen the current value.
+// Prepares a write with the client's causal context `seen` on a string that is stored in pieces
+// (string_pieces.h). A client that has missed a piece has not seen the current value, so the string
+// is then rewritten as one version, which survives the write as a sibling.
 void KeySpace::join_unless_seen(KeyRef& ref, const object::CausalContext& seen) {
   if (!ref.exists || !ref.in_pieces() || seen.covers(this->seen(ref))) return;
   std::string whole;
@@ -302,7 +303,8 @@ void KeySpace::put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
 // ---- elements
 
 // Updates `ref` after a write of an element. If the write may conflict, a new collection records
-// that it has no TTL, so that a concurrent write cannot bring back the TTL of a removed one.
+// that it has no TTL, so that a concurrent write cannot bring back the TTL that the key had before
+// it was removed.
 void KeySpace::element_written(KeyRef& ref, storage::Entry* entry) {
   const bool is_new = !ref.exists;
   refresh(ref, entry);
@@ -412,8 +414,9 @@ void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view p
 }
 
 void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms) {
-  // If a conflict has left elements of several types, the element is written anew, because the
-  // earlier timestamp of amend() could change the key's type.
+  // amend() lets a concurrent removal win, so it is needed only if the write may conflict. It is
+  // also avoided if a conflict has left elements of several types (shadows), because its earlier
+  // timestamp could change which type the key shows.
   if (!may_conflict() || elements(ref).shadows() != 0) {
     std::string scratch;
     return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
@@ -473,8 +476,9 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
   }
 }
 
-// Removes a range as one change, unless the write may conflict: merging that change would scan the
-// whole collection. Otherwise it removes back to front, so that fewer elements are shifted.
+// Removes a range of elements as one change if it can. If the write may conflict, merging such a
+// change would scan the whole collection, so the elements are removed one by one. That goes from
+// back to front, so that fewer elements are shifted.
 void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
   if (count > 1 && !may_conflict() && storage::ElementTrim(store_, ref.key).write(first, count)) {
     refresh(ref, store_.find(ref.key));
@@ -484,7 +488,8 @@ void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
   for (size_t i = count; i > 0; --i) remove_at(ref, first + i - 1, id);
 }
 
-// Finds the element by rank, which is cheaper than by id. REQUIRES: another element remains.
+// Removes the element at `rank`, which is cheaper to find than one with an id. REQUIRES: another
+// element remains.
 void KeySpace::remove_at(KeyRef& ref, size_t rank, std::string& id) {
   storage::ElementPlace place = elements(ref).tree().place_at(rank);
   const storage::ElementView element = place.element();

@@ -110,7 +110,8 @@ void PreparedChanges::for_each_slot(std::vector<size_t>& indexes, const Visit& v
 void PreparedChanges::end() {
   store_.preparer().end();
   for_each_slot(newly_kept_, [this](uint16_t slot, std::span<const size_t> of_slot) {
-    // In this order, each dot extends the last run or starts a new one.
+    // Collect the dots separately, and join them once. They come in ascending order, so each add()
+    // only extends the last run or appends one.
     object::CausalContext dots;
     for (const size_t i : of_slot) dots.add(changes_[i].change.dot);
     slots_[slot].dots.join(dots);
@@ -120,8 +121,8 @@ void PreparedChanges::end() {
 
 // ---- large values
 
-// The slot clock is rewound after a piece of a spilled key. The dots of such pieces are never
-// replicated, so each would otherwise leave a gap in the clock.
+// After a piece of a spilled key (see the header), the slot's version vector is rewound. Such
+// pieces are never replicated, so their dots would otherwise leave gaps in it.
 bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<void()>& command) {
   const storage::SlotClocks::Mark before = store_.clocks().mark(key.slot);
   const size_t recorded = changes_.size();
@@ -132,7 +133,8 @@ bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<
   if (at == keys_.end()) return false;
   KeyState& of = at->second;
   if (of.is_spilled && changes_.size() == recorded) store_.core().clocks().rewind(key.slot, before);
-  // Do not spill in a database that the transaction flushes, which would remove the spill key.
+  // Do not spill in a database that the transaction flushes, because the flush would also remove
+  // the hidden key that holds the spilled value.
   const bool is_large = of.bytes >= store_.settings().large_collection_bytes / 4;
   of.is_spilled = of.is_spilled || (is_large && of.kept != nullptr && !has_flushed(key.db));
   return of.is_spilled;
@@ -203,8 +205,9 @@ void PreparedChanges::add_flushes(std::span<const uint16_t> slots) {
 
 // ---- encoding
 
-// Encodes a change so that any node can commit it: a change of a TTL gets the key's value, unless
-// an earlier change of the transaction has that. The key is locked, so the store still has it.
+// Encodes a change so that any node can apply it. A change of a TTL is encoded with the key's
+// value, unless an earlier change of the transaction has set that value. The key is locked, so the
+// store still has the value.
 void PreparedChanges::add_self_contained(const object::Change& change,
                                          object::ChangeWriter& writer) const {
   if (change.kind != object::ChangeKind::expiry) return writer.add(change);

@@ -20,12 +20,12 @@ class InSyncList {
 
   void remove(const object::NodeId& member);
   // Whether the member's acknowledgement counts. A removed member is put back on the list, and its
-  // acknowledgements count again once the list is synced.
+  // acknowledgements count again once that change of the list is on disk.
   bool admit(const object::NodeId& member);
 
  private:
   ShardScheduler& scheduler_;
-  std::map<object::NodeId, unsigned> syncing_;  // the syncs that each member waits for
+  std::map<object::NodeId, unsigned> syncing_;  // the fsyncs that each member waits for
 };
 
 }  // namespace quorate::coordinator

@@ -1,7 +1,7 @@
 // ReceiptClient lets a client's node retry forwarded requests without running them twice
 // (receipts.h). It numbers each batch that it forwards to a leader. If a batch gets no response, it
 // asks the present leader which of its requests have taken effect. Each batch names the leader's
-// term, which a node that is no voter has to ask for. Thread: the shard's.
+// term, so a node outside the leader's group first asks for that term. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -30,7 +30,7 @@ class ReceiptClient {
     storage::Ballot term;
     uint64_t since = 0;  // The batch can only run in a later turn of the term.
   };
-  // Receives nothing if the outcome cannot be determined.
+  // The callback of recover(). It gets nullopt if the batch's outcome cannot be determined.
   using Recovered = std::move_only_function<void(std::optional<RecordedReplies>)>;
 
   // REQUIRES: the parts outlive it.
@@ -39,15 +39,17 @@ class ReceiptClient {
   // Reserves numbers for batches to this leader, or returns nothing if its term is unknown. The
   // caller must pass the claim to close() or recover().
   std::optional<Claim> open(uint64_t group, const object::NodeId& leader);
-  // Like open(), for a blocking command. The claim gets its own sender ID, because an open claim
-  // makes the replicas keep all later receipts of its sender.
+  // Like open(), for a blocking command, whose claim may stay open for long. The claim gets a
+  // sender ID of its own, because the replicas keep all later receipts of a sender while one claim
+  // is open.
   std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& leader);
   // Whether open() failed only because the leader's term is not known yet, so that waiting helps.
   bool expects_term(uint64_t group) const;
   // Calls `done` when the leader has responded, or has failed to.
   void ask_for_term(uint64_t group, const object::NodeId& leader,
                     std::move_only_function<void()> done);
-  // Returns a claim for one number of the reserved range. Both claims must be closed or recovered.
+  // Returns a second claim, for the batch number at `offset` in the range that `claim` has
+  // reserved. The caller must pass each of the two to close() or recover().
   Claim split(Claim claim, uint64_t offset);
   // Releases the claim, because its batch has a response or was never sent.
   void close(const Claim& claim);

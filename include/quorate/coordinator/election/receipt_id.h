@@ -1,5 +1,6 @@
-// ReceiptId names a forwarded batch, so that its sender can ask for the batch's receipt after a
-// failover (docs/internals/elections.md, "Receipts"). Thread: any; it is a plain value.
+// ReceiptId names a forwarded batch, so that after a failover its sender can ask for the batch's
+// *receipt*, the replies that the leader has recorded (docs/internals/elections.md, "Receipts").
+// Thread: any; it is a plain value.
 #pragma once
 
 #include <cstddef>

@@ -57,14 +57,16 @@ class ReceiptLog {
   // The log has the receipts of all turns after from(), up to and including to().
   uint64_t from() const { return from_; }
   uint64_t to() const { return to_; }
-  // Before its last restart, the replica may have accepted turns up to this one. It has lost their
-  // receipts. UINT64_MAX means that no bound is known.
+  // The last turn whose receipts the replica may have lost, because it accepted the turn before its
+  // last restart. UINT64_MAX means that no bound is known.
   uint64_t forgotten_until() const { return forgotten_until_; }
   void limit_forgotten(uint64_t turn);
 
-  // `previous` is the term's turn before this one, or 0. A turn that comes late is ignored.
+  // Adds a turn's receipts, unless the log has that turn or a later one. `previous` is the term's
+  // turn before this one, or 0.
   void append(uint64_t turn, uint64_t previous, std::string_view sections);
-  // Extends this log backwards from another replica's log of the same term, if no gap remains.
+  // Adds the receipts of earlier turns from another replica's log of the same term. It does nothing
+  // if that would leave a gap between the two logs.
   void prepend(const ReceiptLog& earlier);
   // Appends the batch's replies, and returns the last turn that has one, or 0.
   uint64_t find(uint64_t sender, uint64_t number, RecordedReplies& replies) const;
@@ -75,7 +77,7 @@ class ReceiptLog {
   static ReceiptLog decode(object::ByteReader& in);
 
  private:
-  // The records of one sender in one turn.
+  // The receipts of one sender in one turn.
   struct Chunk {
     uint64_t turn = 0, last_number = 0;
     std::string records;

@@ -6,7 +6,8 @@
 // it keeps, and responds from them (docs/internals/elections.md, "Receipts").
 //
 // Invariant: a batch runs only in the term that its ReceiptId names, and not after its sender has
-// asked for its receipt. So the response to that request is final. Thread: the shard's.
+// asked for its receipt. So a request that has no receipt by then will never run. Thread: the
+// shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -51,8 +52,9 @@ class Receipts {
   void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
 
   // ---- for Group and Voter
-  // Notes that a restart has lost the receipts of the last promised term. Only the first call
-  // counts. REQUIRES: recovery has ended, and no ballot was promised since the start.
+  // Notes that the receipts of the last promised term are lost, because they were only in memory
+  // before the restart. Later calls do nothing. REQUIRES: recovery has ended, and no ballot was
+  // promised since the start.
   void begin();
   // Adds the receipts since the previous turn to the header. They are valid until the next call.
   void attach(TurnHeader& header, bool is_strict);
@@ -60,15 +62,16 @@ class Receipts {
   void accept(const TurnHeader& header);
   // Notes that this replica has copied changes of the term without their receipts.
   void forget(const storage::Ballot& term) { log_ = ReceiptLog(term, UINT64_MAX); }
-  // Stores the receipts that this node has taken over as a new leader. Its votes pass them on until
-  // it sends a turn of its own.
+  // Stores the receipts that this node has taken over as a new leader. Until it sends a turn of its
+  // own, it includes them in its votes, so that the next leader gets them too.
   void adopt(const std::optional<ReceiptLog>& log) {
     log_ = log.value_or(ReceiptLog(log_.term(), UINT64_MAX));
   }
   // Notes the leader's last turn, which bounds the turns whose receipts a restart may have lost.
   void note_last_turn(const storage::Ballot& term, uint64_t turn);
   const ReceiptLog& log() const { return log_; }
-  // Keeps the receipts of an earlier term, whose fate this node's election has decided for good.
+  // Keeps the receipts of an earlier term, to answer requests about it. This node's election has
+  // decided for good which turns of that term survive.
   void keep_decided(ReceiptLog log);
   void serve(const object::NodeId& from, const ReceiptRequest& request,
              cluster::Responder<ReceiptResponse> reply);
@@ -85,8 +88,9 @@ class Receipts {
     uint64_t last_number = 0;           // the highest in `records`
     size_t prune_at_bytes = 0;
   };
-  // The final receipts of a term that has ended. Nothing took effect in the terms between it and
-  // `next`, except in those that have a Decided of their own.
+  // The receipts of the surviving turns of a term that has ended. `next` is the term in which this
+  // node decided that. No batch took effect in a term between the two, unless that term has a
+  // Decided of its own.
   struct Decided {
     ReceiptLog log;
     storage::Ballot next;

@@ -35,7 +35,8 @@ struct ElectionStats {
   uint64_t replaced_slots = 0;    // slots that were fetched again after a rollback or damage
 };
 
-// A TermObserver follows the terms that this node leads, and adds pub/sub messages to their turns.
+// A TermObserver is notified of the terms that this node leads, and adds pub/sub messages to their
+// turns.
 class TermObserver {
  public:
   struct Established {
@@ -45,14 +46,14 @@ class TermObserver {
   };
 
   virtual ~TermObserver() = default;
-  // This node has become the leader. `adopted` has the receipts of the turns that it has kept from
-  // earlier terms, as far as they are known.
+  // This node has become the leader. `adopted` has the recorded replies (receipts.h) of the turns
+  // that it has kept from earlier terms, as far as they are known.
   virtual void on_established(Established term, std::span<const ReceiptLog> adopted) = 0;
   // A turn is about to be sent. The observer may append to `sections` (see receipt_log.h).
   virtual void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) = 0;
   virtual void on_ended() = 0;
-  // Returns the first turn whose messages are not delivered yet. The node gets no receipt of that
-  // turn or a later one, so 0 withholds all receipts.
+  // Returns the first turn whose pub/sub messages are not delivered yet. The node gets no recorded
+  // reply (receipts.h) of that turn or a later one, so 0 withholds all of them.
   virtual uint64_t first_undelivered_turn(uint64_t group, const object::NodeId& node) const = 0;
 };
 
@@ -81,12 +82,15 @@ class Terms {
   // Erases the record here. If this node leads its slot, the erasure is replicated soon.
   virtual void erase(const storage::RecordId& id) = 0;
   // Calls `done`, perhaps at once. It gets true when all turns of the term so far have committed,
-  // and all holders of read leases have them. With false, their fate is still open.
+  // and all holders of read leases have them. False means that they may still commit or be
+  // discarded.
   using Committed = std::move_only_function<void(bool)>;
   virtual void when_committed(const TermId& term, Committed done) = 0;
-  // Does the same for all present changes of the shard, without waiting for holders.
+  // Like when_committed(), but for the changes of all groups, and without waiting for the holders
+  // of read leases.
   virtual void when_all_committed(Committed done) = 0;
-  // Whether the shard has uncommitted changes, and whether some are of a term that has ended.
+  // has_tail() says whether the shard has uncommitted changes, and has_frozen_tail() whether some
+  // of them belong to a term that has ended.
   virtual bool has_tail() const = 0;
   virtual bool has_frozen_tail() const = 0;
 

@@ -16,7 +16,8 @@ struct QuorumChoice {
   uint8_t read = 0, write = 0;  // 0 means the cluster's value
 
   bool empty() const { return read == 0 && write == 0; }
-  // Returns this choice, overridden by the values that `closer` sets, such as a command's.
+  // Returns this choice with the R and W that `closer` sets in place of its own. For example, a
+  // command's values override those of its connection.
   QuorumChoice with(QuorumChoice closer) const {
     return {closer.read != 0 ? closer.read : read, closer.write != 0 ? closer.write : write};
   }

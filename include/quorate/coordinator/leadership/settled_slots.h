@@ -26,14 +26,14 @@ namespace quorate::coordinator {
 
 class SettledSlots {
  public:
-  // How long commands wait for a slot, counted from when it was unsettled. Other nodes take up to a
-  // second to learn that a node has come back and considers itself the leader.
+  // How long commands wait for a slot, counted from when it became unsettled. A node that has come
+  // back may consider itself the leader for up to a second before the other nodes learn of it.
   static constexpr uint64_t kWaitUs = 1'000'000;
 
   using Done = std::move_only_function<void(runtime::Status)>;
   struct Parts {
     runtime::Loop& loop;
-    // Whether this node may order the slot's writes. It is asked again until it may.
+    // Returns whether this node may order the slot's writes. After false, the call is retried.
     std::function<bool(uint16_t slot)> claim;
     // Fetches the slot's missing changes from the other replicas.
     std::function<void(uint16_t slot, Done done)> settle;
@@ -56,7 +56,7 @@ class SettledSlots {
   void doubt_all(const object::SlotSet& slots = object::SlotSet::all());
   // Retries the failed claims and pulls now, because the cause of their failure may be gone.
   void retry_now();
-  // Call it after the turn's changes were sent.
+  // Call it at the end of each turn (a pass of the event loop), after its changes were sent.
   void end_turn() {
     if (!unclaimed_.empty() || !pulled_.empty()) advance();
   }
@@ -70,7 +70,8 @@ class SettledSlots {
   bool may_settle(uint16_t slot) const { return settled_.contains(slot) || is_fresh(slot); }
   // Whether the slot is unclaimed, but only so recently that a command should wait for the claim.
   bool worth_waiting(uint16_t slot) const { return !claimed_[slot] && is_fresh(slot); }
-  // These two call `task` in a later turn, when the slot is in that state or the wait has ended.
+  // These two call `task` in a later turn, once the slot is claimed or settled respectively, or
+  // when the wait times out.
   void when_claimed(uint16_t slot, runtime::Task task);
   void when_settled(uint16_t slot, uint64_t timeout_us, runtime::Task task);
   size_t count() const { return settled_.size(); }

@@ -5,9 +5,10 @@
 // ready() checks that. Any other command waits through when_ready() (one key of this shard) or a
 // SlotLock (several keys on any shards), which load cold keys and wait for locks.
 //
-// Replies to other shards go through after_turn(). It holds them until the journal has the turn's
-// changes, as durably as appendfsync demands, and in a cluster until they have committed or timed
-// out (replication/write_quorum_tracker.h). Thread: the shard's. See ARCHITECTURE.md.
+// A *turn* is one pass of the event loop. Replies to other shards go through after_turn(). It holds
+// them until the journal has the turn's changes, as durably as appendfsync demands, and in a
+// cluster until they have committed or timed out (replication/write_quorum_tracker.h). Thread: the
+// shard's. See ARCHITECTURE.md.
 #pragma once
 
 #include <algorithm>
@@ -64,8 +65,9 @@ class ShardScheduler {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
-  // Whether recovery may undo an unfinished transaction. In a cluster it may not, because other
-  // nodes have its changes already. Other regions get them only when the transaction has ended.
+  // Whether recovery after a crash may undo an unfinished transaction. In a cluster it may not,
+  // because other nodes have its changes already. Linked regions are no obstacle, because they get
+  // the changes only when the transaction has ended.
   bool may_undo_transactions() const { return alone_ || !store_.replicated(); }
   void set_alone(bool alone) { alone_ = alone; }
   // Returns an id for a transaction that begins on this shard. It is unique within the process.
@@ -83,7 +85,8 @@ class ShardScheduler {
   // `key.name` stays valid until then.
   void when_ready(const object::Key& key, Run run);
 
-  // Posts `task` to `receiver` once replies may show everything that this shard has changed so far.
+  // Posts `task` to `receiver` once all of this shard's changes so far are journaled, and in a
+  // cluster have committed or timed out, so that a reply may show them.
   void after_turn(runtime::Executor& receiver, runtime::Task task);
   // Like after_turn() on this shard, but waits only for those replica sets. REQUIRES: `sets` != 0.
   void after_turn_in(ReplicaSets sets, runtime::Task task);
@@ -111,7 +114,8 @@ class ShardScheduler {
   void release_waiters();
   // Whether the journal has all changes so far, as durably as appendfsync demands.
   bool is_journaled() const { return journaled() >= store_.journal().end_position(); }
-  // Whether memory has changes that no reply may show, because their sync has failed.
+  // Whether an fsync has failed under appendfsync always. Memory then has changes that no reply may
+  // show.
   bool has_unsyncable_changes() const {
     return syncs_always_ && store_.journal().has_failed_sync();
   }
@@ -132,7 +136,8 @@ class ShardScheduler {
     runtime::Task task;
   };
 
-  // A task of after_turn_in(). It moves through the queues of its replica sets, lowest bit first.
+  // A task of after_turn_in(). It waits in the queue of one of its replica sets at a time,
+  // beginning with the lowest bit.
   struct SetWaiter {
     uint64_t position = 0;
     ReplicaSets sets = 0;

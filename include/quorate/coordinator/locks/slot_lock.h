@@ -30,8 +30,8 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   using Taken =
       std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotLock>&)>;
 
-  // Without `is_atomic` each change is durable by itself, and checkpoints do not wait for the lock.
-  // REQUIRES: the names that `keys` point to stay valid until all slots are locked.
+  // If `is_atomic` is false, a crash may keep only some of the changes, and checkpoints do not wait
+  // for the lock. REQUIRES: the names that `keys` point to stay valid until all slots are locked.
   SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
            SlotLockTable::Stay stay = SlotLockTable::Stay::brief, bool is_atomic = true);
   // Locks all slots, and loads no keys.
@@ -59,9 +59,9 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   void adopt_changes_since(uint64_t mark);
   // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();
-  // Releases all locks, and returns whether the transaction changed anything. If so, its reply may
-  // be sent after this turn. A transaction that locked all slots passes in `changed` whether it
-  // did. REQUIRES: all work has ended, and replies may show its changes.
+  // Releases all locks, and returns whether the transaction changed anything. If it did, its reply
+  // must wait for the end of this turn. A lock on all slots does not track changes, so its caller
+  // reports them in `changed`. REQUIRES: all work has ended, and replies may show its changes.
   bool end(bool changed = false);
 
  private:
@@ -88,7 +88,8 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   ShardScheduler& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
   const bool is_atomic_ = true;
-  // The ID by which recovery undoes the transaction. It is 0 in a cluster, where it must not.
+  // The ID by which recovery undoes the transaction if a crash interrupts it. It is 0 if recovery
+  // must not, as in a cluster.
   const uint64_t transaction_id_ =
       is_atomic_ && origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
   bool all_slots_ = false;  // all slots are locked

@@ -8,12 +8,13 @@
 // Transactions lock slots in the order (shard, slot), so they cannot deadlock.
 //
 // A long transaction, and every transaction in a cluster, releases its slots once it has them and
-// keeps locks on its keys only. So it does not block a whole database: each one other than 0 is a
-// single slot.
+// keeps locks on its keys only. Otherwise it could block a whole database, because every database
+// but 0 is a single slot.
 //
 // A transaction whose keys are not known in advance locks all slots at once. It waits until every
-// transaction that has arrived has departed, and blocks new ones. Only while it waits for a long
-// transaction may brief ones overtake it. Thread: the shard's. See ARCHITECTURE.md.
+// transaction that has arrived has departed, and blocks new ones. As an exception, brief
+// transactions may overtake it while it waits for a long one. Thread: the shard's. See
+// ARCHITECTURE.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -46,7 +47,8 @@ class SlotLockTable {
   void wait(const object::Key& key, runtime::Task command);
 
   // arrive() registers a transaction, and calls `admitted` when it may acquire() its slots, one at
-  // a time. It calls depart() after releasing them. `extended` is for one that lasts many turns.
+  // a time. The transaction calls depart() after releasing them. `extended` is for one that lasts
+  // many passes of the event loop.
   enum class Stay : uint8_t { brief, extended };
   void arrive(runtime::Task admitted, Stay stay = Stay::brief);
   void depart(Stay stay = Stay::brief);
@@ -112,7 +114,7 @@ class SlotLockTable {
   bool all_locked_ = false;
   bool granting_arrivals_ = false;
   std::deque<Waiting> arrivals_;
-  unsigned long_inside_ = 0;  // the transactions among them that are Stay::extended
+  unsigned long_inside_ = 0;  // those of transactions_ that are Stay::extended
   bool blocks_all_ = false;   // caches should_block_all(); also set when grant_arrivals() begins
 };
 

@@ -8,9 +8,9 @@
 // request goes to the next one (response_times.h). If too few replicas respond, the check fails and
 // the command must not run.
 //
-// The response of a replica that is behind (catch_up.h) does not count if another healthy replica
-// can be added. If this node is behind, it reads from all healthy replicas. Thread: the shard's.
-// Units: microseconds.
+// A replica is *behind* while it catches up after a start (catch_up.h). Its response does not count
+// if another healthy replica can be asked instead. If this node is behind, it reads from all
+// healthy replicas. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -37,7 +37,8 @@ namespace quorate::coordinator {
 struct QuorumReadSettings {
   // A request fails after this long, or as soon as its replica is no longer healthy.
   uint64_t response_timeout_us = 5'000'000;
-  // Once a response has this size, no further differing keys are added. They are requested again.
+  // Once a response has this size, the states of further differing keys are left out. The reader
+  // then requests those keys again.
   size_t states_bytes_max = size_t{64} << 20;
 };
 

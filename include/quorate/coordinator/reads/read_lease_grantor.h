@@ -8,9 +8,10 @@
 // - An intent names the keys that a distributed transaction will change.
 // - Any other change of the slot revokes the leases, and this node stops until they end (fenced()).
 //
-// Holders are told up to which turn everything has committed, or has timed out and reached all of
-// them. A `term` here is not an election term: it numbers one uninterrupted lease, until that
-// expires or the holder gives it up. Thread: the shard's. Units: microseconds.
+// Holders are told the last turn (Raft's log entry) up to which all turns have committed, or have
+// timed out but reached every holder. A `term` here is not an election term: it is the ID of one
+// uninterrupted lease, which lasts until it expires or the holder gives it up. Thread: the shard's.
+// Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -36,11 +37,12 @@ class Elections;
 struct LeaseRequest;
 struct LeaseResponse;
 
-// This is the longest that a holder which has stopped can delay writes.
+// The duration of a read lease. A holder that has stopped delays writes for at most this long.
 inline constexpr uint64_t kReadLeaseUs = 400'000;
 
-// The protocol relies on every quorum containing the leader or the holder, and on a change being
-// durable once both have it. So it needs W = 2 of at most three replicas, and one ring.
+// Whether the cluster's settings allow read leases: N <= 3, W = 2, R >= 2, and no change of the
+// ring is under way. The protocol relies on every quorum containing the leader or the holder, and
+// on a change being durable once both have it.
 inline bool allows_read_leases(const cluster::ClusterView& view) {
   const cluster::Quorum& quorum = view.quorum();
   return view.configured().replicas <= 3 && quorum.write == 2 && quorum.read >= 2 &&

@@ -59,7 +59,7 @@ class ReadLeaseHolder {
   // Drops the lease on a slot that has changed otherwise, for example by a repair.
   void merged(uint16_t slot);
 
-  // The number of slots that may be read now.
+  // The number of slots that may be read under a lease now.
   size_t held_slots() const;
 
  private:

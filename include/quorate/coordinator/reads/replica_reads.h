@@ -1,5 +1,5 @@
-// ReplicaReads: connects both sides of read leases to replication. A node grants leases on the
-// slots that it leads, and holds leases on the others. Thread: the shard's.
+// ReplicaReads connects both sides of read leases to replication. A node grants leases on the slots
+// that it leads, and holds leases on the others. Thread: the shard's.
 #pragma once
 
 #include <memory>
@@ -27,7 +27,7 @@ class ReplicaReads final : public ReadLeaseObserver {
     grants_.set_view(view);
     leases_.set_view(view);
   }
-  // A node that is disabled neither grants nor holds leases.
+  // While this is disabled, the node neither grants nor holds read leases.
   void set_enabled(bool enabled) {
     grants_.set_enabled(enabled);
     leases_.set_enabled(enabled);
@@ -36,7 +36,7 @@ class ReplicaReads final : public ReadLeaseObserver {
     grants_.end_turn();
     leases_.end_turn();
   }
-  // Must be called whenever a slot changes outside the turns of its leader.
+  // Call it whenever a slot changes other than by its leader's replication, as by a repair.
   void merged(uint16_t slot) {
     grants_.merged(slot);
     leases_.merged(slot);

@@ -35,7 +35,8 @@ class UseReports final : private storage::UseObserver {
  public:
   // A batch is sent this long after its first use, and has each key once.
   static constexpr uint64_t kBatchUs = 50'000;
-  // The first so many keys of a batch are reported on every use, further keys only once a period.
+  // Until a batch has this many keys, every use is reported. After that, a key is added only for
+  // its first use in a period of several seconds.
   static constexpr size_t kPromptKeys = 512;
   // Longer keys are not reported.
   static constexpr size_t kKeyBytesMax = size_t{64} << 10;

@@ -27,9 +27,9 @@ class LinkedRegions {
   // Whether a linked region has announced a data format before `format` (cluster/data_format.h).
   virtual bool any_predates(uint64_t format) const = 0;
 
-  // confirm() finds the slots whose tombstones may be purged: every other region has the given
-  // version vector on disk, and its own earlier changes have arrived here. REQUIRES: the slots
-  // ascend, and there are at most repair::kComparedSlotsMax.
+  // confirm() finds the slots whose tombstones may be purged. For such a slot, every other region
+  // has on disk all that the given version vector covers, and that region's earlier changes have
+  // arrived here. REQUIRES: the slots ascend, and there are at most repair::kComparedSlotsMax.
   using Confirmed = std::move_only_function<void(const object::SlotSet&)>;
   virtual void confirm(const std::vector<repair::SlotClock>& slots, Confirmed done) = 0;
 };

@@ -2,13 +2,14 @@
 // (docs/internals/merging.md, "Tombstones and flushes"), drops slots of which this node is no
 // longer a replica, and drops slots with a damaged row, which are then pulled again.
 //
-// For each slot it first checks that the other members have on disk everything that the local slot
-// clock covers. All members must be healthy, because one that is down may still have a removed key,
-// or may need the local data. The exception is a member that has to restart empty
+// For each slot it first checks that the other members have on disk everything that the slot's
+// local version vector covers. All members must be healthy, because one that is down may still have
+// a removed key, or may need the local data. The exception is a member that has to restart empty
 // (superseded_member.h). Tombstones also wait for all linked regions, but not for a joining node.
 //
-// A full cache leaves a tombstone in memory for each key that it stores. So it also runs faster
-// rounds for tombstones only, whose pace follows the rate of changes. Thread: the shard's.
+// A full cache evicts a key for each one that it stores, and each eviction leaves a tombstone in
+// memory. So with eviction, SlotSweep also runs faster rounds for tombstones only, whose pace
+// follows the rate of changes. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -62,7 +63,8 @@ class SlotSweep {
     std::vector<repair::SlotClock> noted = {};  // the slots and clocks of the next round
     std::weak_ptr<Round> round = {};            // the last round; expired once it has ended
   };
-  // A slot is scanned only if it has this many tombstones, and one per so many entries.
+  // A slot is swept only if it has at least `tombstones` tombstones, and at least one for every
+  // `entries_per_tombstone` entries.
   struct Threshold {
     uint64_t tombstones = 0, entries_per_tombstone = 0;
   };

@@ -1,12 +1,13 @@
-// SlotTransfer does a shard's part in each stage of a move, and reports when that is done
-// (docs/internals/membership.md, "Moves").
+// SlotTransfer does a shard's part in each stage of a *move*, which takes the cluster from one ring
+// to the next, and reports when that part is done (docs/internals/membership.md, "Moves").
 //
-// While the stage is `copying`, the shard pulls the slots that it will gain. It repeats that in
-// rounds, because clients wait in the handover for whatever the last round has missed.
+// In the first stage, `copying`, the shard pulls the slots that it will gain. It repeats that in
+// rounds, because clients must wait in the next stage for whatever the last round has missed.
 //
-// In the handover it first waits for the elections of the new groups, which bring it every write
-// that had a majority. For the other writes it then pulls each slot whose replicas or quorums have
-// changed. If W was no majority, N - W + 1 previous replicas must respond, or all that remain.
+// In that stage, the *handover*, the shard first waits for the elections of the new groups, which
+// bring it every write that had a majority. For the other writes it then pulls each slot whose
+// replicas or quorums have changed. If W was no majority, N - W + 1 previous replicas must respond,
+// or all that remain.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -28,7 +29,8 @@ namespace quorate::coordinator {
 class SlotTransfer {
  public:
   static constexpr uint64_t kRetryUs = 200'000;
-  // A learner has caught up when a round is this short, or hardly shorter than the one before.
+  // The shard reports `copying` as done when a round is this short, or hardly shorter than the one
+  // before.
   static constexpr uint64_t kCaughtUpUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 

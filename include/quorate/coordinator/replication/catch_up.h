@@ -27,7 +27,8 @@ class CatchUp {
  public:
   static constexpr uint64_t kRetryUs = 2'000'000;
   enum class State : uint8_t { reachable, working, done };
-  // Tells the receiver to catch up with the sender. A probe only checks that it is reachable.
+  // Tells the receiver to catch up with the sender. Without `has_round` it is a probe, which only
+  // checks that the receiver is reachable.
   struct Request {
     static constexpr auto kService = cluster::PeerService::catch_up;
     using Response = State;

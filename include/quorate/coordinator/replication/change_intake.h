@@ -5,9 +5,9 @@
 // - if it is a flush that spares some local keys, until all keys of its slot and database are
 //   loaded. Such flushes run one at a time, so that they pin at most one slot in memory.
 //
-// Two kinds of batch keep their order. Those from another region keep it within each slot, because
-// they are visible at once (keep_slot_order). A leader's turns (Raft's log entries) keep it
-// entirely, and each is applied atomically (apply_whole).
+// Two kinds of batch are applied in order. The changes from another region keep their order within
+// each slot, because clients see them at once (keep_slot_order). A leader's turns (Raft's log
+// entries) keep their order across all slots, and each is applied atomically (apply_whole).
 //
 // Thread: the shard's.
 #pragma once
@@ -36,8 +36,8 @@ class ChangeIntake {
   ChangeIntake(ShardScheduler& scheduler, ActorDirectory& directory, OnApplied on_applied);
   ~ChangeIntake();
 
-  // From now on, a batch's changes of one slot are applied in one turn, after those of earlier
-  // batches. Only a flush that has to load keys may be overtaken.
+  // From now on, all changes that a batch has for one slot are applied together, after those of
+  // earlier batches. Only a flush that has to load keys may be overtaken.
   void keep_slot_order();
   // `admit` is called just before each change. If it returns false, the change is left out and the
   // batch ends with Applied::later.

@@ -1,4 +1,5 @@
-// CommitLatency measures how long turns wait for their quorums. Thread: the shard's.
+// CommitLatency measures how long turns (Raft's log entries) wait for their quorums. Thread: the
+// shard's.
 #pragma once
 
 #include <cstdint>

@@ -1,9 +1,9 @@
 // CopyWaits holds the requests that wait for a number of copies other than the cluster's W: writes
 // with a W of their own, and WAIT (docs/internals/cluster.md, "Per-connection quorums and WAIT").
 //
-// A waiter names slots, a turn, and how many other replicas must have stored the slots' changes up
-// to that turn. It is called exactly once: when they have, or when its timeout passes. Thread: the
-// shard's. Units: microseconds.
+// A waiter names slots, a turn (Raft's log entry), and how many other replicas must have stored the
+// slots' changes up to that turn. It is called exactly once: when they have, or when its timeout
+// passes. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <boost/container/small_vector.hpp>

@@ -29,7 +29,7 @@ class LatencyHistogram {
 
   uint64_t total() const { return total_; }
   uint64_t sum_us() const { return sum_us_; }
-  // How many values are less than 2^bits.
+  // Returns how many values are less than 2^bits.
   uint64_t below_power(int bits) const {
     uint64_t count = 0;
     for (size_t i = 0; i < counts_.size() && last_of(i) < uint64_t{1} << bits; ++i) {

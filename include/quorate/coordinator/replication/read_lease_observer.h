@@ -21,7 +21,8 @@ struct LeaseStamp {
 
 struct ChangeSender {
   object::NodeId node{};
-  // True for anti-entropy and read repair, and also with `is_elected`. False for other new changes.
+  // True for anti-entropy, for read repair, and for a leader's turns (`is_elected`). False for
+  // writes that the sender has made without being the elected leader.
   bool repairs = false;
   LeaseStamp stamp = {};
   bool is_elected = false;  // The sender is a leader, and this replica has accepted its ballot.

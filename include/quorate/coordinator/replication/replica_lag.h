@@ -1,4 +1,4 @@
-// ReplicaLag: detects a replica that acknowledges changes much later than the others do, so that it
+// ReplicaLag detects a replica that acknowledges changes much later than the others do, so that it
 // gets no read lease. One late acknowledgement is tolerated, since any process is descheduled now
 // and then. Thread: the shard's. Units: microseconds.
 #pragma once
@@ -24,7 +24,8 @@ class ReplicaLag {
     if (now_us >= late_since_us_ + kToleratedUs) slow_until_us_ = now_us + kPenaltyUs;
   }
 
-  // Here `overtaken_us` refers to the oldest turn that the replica has not acknowledged.
+  // `overtaken_us` is when another replica acknowledged the oldest turn that this one has not, or 0
+  // if none has.
   bool is_slow(uint64_t overtaken_us, uint64_t now_us) const {
     return now_us < slow_until_us_ || (overtaken_us != 0 && now_us >= overtaken_us + kToleratedUs);
   }

@@ -46,8 +46,9 @@ struct ReplicaMap {
   std::vector<bool> down;             // indexed by Peer; true if the node is not healthy
   std::vector<Group> groups;
   std::vector<uint16_t> group_of_slot;  // kNoGroup if this node is not a replica of the slot
-  // For each slot in which this node is the first stand-in, the group that gets its sloppy keys
-  // (ClusterView::stand_ins). Otherwise kNoGroup, and they go where the slot's other keys go.
+  // The group that gets the changes of a slot's keys with a sloppy quorum, if this node is the
+  // slot's first stand-in (ClusterView::stand_ins). Otherwise it is kNoGroup, and those keys use
+  // `group_of_slot`.
   std::vector<uint16_t> sloppy_group_of_slot;
   std::shared_ptr<const cluster::ClusterView> view;  // null if no slot has a sloppy group
 

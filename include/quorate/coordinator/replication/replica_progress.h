@@ -1,6 +1,7 @@
-// ReplicaProgress is what a shard knows about one other replica: which of the shard's turns the
-// replica has stored, and in which state replication to it is. It corresponds to a Raft leader's
-// record of a follower. WriteQuorumTracker owns it, and Replicator drives its transitions.
+// ReplicaProgress is what a shard knows about one other replica: which of the shard's turns (log
+// entries) the replica has stored, and in which state replication to it is. It corresponds to a
+// Raft leader's record of a follower. WriteQuorumTracker owns it, and Replicator drives its
+// transitions.
 //
 //   from                     to           when
 //   (a node is first seen)   unverified

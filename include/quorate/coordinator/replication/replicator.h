@@ -85,8 +85,9 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   //   lacks_base  Like `later`, but a change of a TTL omits a value that the replica may lack.
   // The values 3 and 4 are retired.
   enum class Verdict : uint8_t { applied, malformed, later, superseded = 5, lacks_base };
-  // Whether this node's changes need a majority (strict), do not (loose), or follow their W. An
-  // election may discard only strict ones.
+  // How elections treat this node's changes. A `strict` change needs a majority, and an election
+  // may discard it. A `loose` one needs none, and is always kept. With `by_quorum`, a change is
+  // strict if its W is a majority.
   enum class Treatment : uint8_t { by_quorum, loose, strict };
 
   struct Parts {
@@ -127,12 +128,13 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   uint64_t changes_made() const { return statistics_.changes_sent; }
 
   InSyncList& in_sync() { return in_sync_; }
-  // REQUIRES: they outlive all messages.
+  // REQUIRES: `elections` outlives all messages.
   void set_elections(Elections& elections) { elections_ = &elections; }
-  // Sets the treatment of later changes. REQUIRES: if the cluster's W is no majority, a turn with
-  // strict changes is sent with send_turn().
+  // Sets the treatment of later changes. REQUIRES: if the cluster's W is no majority, the caller
+  // also calls send_turn() for strict changes, so that their turn waits for a majority.
   void set_treatment(Treatment treatment) { treatment_ = treatment; }
-  // Keeps elections from discarding a change that was merged without ChangeReceiver.
+  // Keeps elections from discarding a change that the caller has merged into the store itself,
+  // without ChangeReceiver (Tail::protect()).
   void protect(const object::Change& change);
   // REQUIRES: the observer outlives all messages.
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
@@ -204,9 +206,10 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   bool has_delivered(uint64_t turn, uint64_t timeout_us = UINT64_MAX) const;
   // Whether every healthy replica has the changes that timed out.
   bool has_delivered_timed_out() const;
-  // Whether every healthy replica has the changes that this node stored before it started.
+  // Whether every healthy replica has the changes that this node stored before its last restart.
   bool has_delivered_earlier_incarnations() const;
-  // Sends all replicas their turns without delay, because a client waits for them.
+  // Sends turns to all replicas without the usual batching delay (quorum_peers.h), because a client
+  // waits for more copies than the cluster's W.
   void hurry_copies();
   // Counts the healthy replicas of the slot that have stored the turn. With `in_term`, a replica
   // counts only if it also has the writes of earlier leaders.
@@ -314,7 +317,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
   // The last turn that changed each slot, or kTooFewCopies.
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
-  uint64_t journaled_turn_ = 0;        // Later turns wait for the local sync.
+  uint64_t journaled_turn_ = 0;        // Later turns wait for the local journal.
   uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
   uint64_t grace_ends_us_ = 0;         // After a long command, no turn times out before this.
   std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed

@@ -21,7 +21,8 @@ class ResponseTimes {
  public:
   static constexpr unsigned kWindow = 128;
 
-  // Timers are not finer than a millisecond.
+  // The hedge delay's minimum, initial value and maximum. A lower minimum would be useless, because
+  // timers have a resolution of a millisecond.
   static constexpr uint64_t kMinUs = 2'000, kFirstUs = 20'000, kMaxUs = 250'000;
 
   void record(const object::NodeId& replica, uint64_t us) {

@@ -1,6 +1,7 @@
-// TurnTerms lists the terms in which a leader sends one replication message. A turn may change
-// several groups, each with its own term, and the message names those in which the receiver is a
-// voter (docs/internals/elections.md). The receiver accepts it in all of them or in none.
+// TurnTerms lists the terms in which a leader sends one replication message. A turn (Raft's log
+// entry) may change several consensus groups, each with its own term, and the message names those
+// in which the receiver is a voter (docs/internals/elections.md). The receiver accepts it in all of
+// them or in none.
 //
 // Thread: the shard's.
 #pragma once

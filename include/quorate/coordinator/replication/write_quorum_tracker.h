@@ -69,7 +69,7 @@ class WriteQuorumTracker {
   // Adds the peer if it is new. The reference stays valid as long as the tracker.
   ReplicaProgress& progress(Peer peer) { return replica(peer).progress; }
   // Marks a peer as down, as the failure detector reports it. A turn still waits for such a peer
-  // until its deadline, unless another replica has rejected the turn.
+  // until the turn's deadline, unless another replica has rejected the turn.
   void set_down(Peer peer, bool down);
   bool is_down(Peer peer) const { return peer < replicas_.size() && replicas_[peer].down; }
   // Takes effect with the next update_holder_limit().
@@ -194,7 +194,8 @@ class WriteQuorumTracker {
   uint64_t holder_limit_ = UINT64_MAX;
   bool is_divided_ = false;
   std::array<SetState, kReplicaSetBits> sets_;
-  // Up to this turn the replica sets were numbered differently, so all replies wait for it.
+  // The turns up to this one may use an earlier assignment of bits to replica sets. While one of
+  // them is pending, every reply waits for all sets.
   uint64_t renumbered_turn_ = 0;
   std::deque<Range> timed_out_;
   uint64_t turns_timed_out_ = 0, last_timed_out_ = 0;

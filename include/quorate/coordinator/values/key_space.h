@@ -42,7 +42,7 @@ struct KeyRef {
   uint64_t expiry_ms() const { return entry->expiry_ms(); }
 };
 
-// Is notified of keys that have changed.
+// A KeyListener is notified of keys that have changed.
 class KeyListener {
  public:
   virtual ~KeyListener() = default;
@@ -74,8 +74,8 @@ class KeySpace final : private storage::StoreSubscriber {
   KeySpace(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
 
-  // Says whether the next command's writes may be concurrent with another node's, and must merge
-  // with them. REQUIRES: if so, the store is replicated.
+  // Sets whether the next command's writes may be concurrent with another node's, and must merge
+  // with them. REQUIRES: the store is replicated if `may` is true.
   void set_may_conflict(bool may) { may_conflict_ = object::MayConflict{may}; }
   bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
@@ -107,10 +107,12 @@ class KeySpace final : private storage::StoreSubscriber {
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
   // Like text(), for an element of any type. The siblings of a bit set are combined by OR.
   std::string_view text_of(const storage::ElementView& element, std::string& scratch) const;
-  // Returns the element's older siblings, oldest first, which a copy must get before text_of().
-  // Only the metadata of a stream has any, because its siblings are merged when it is read.
+  // Returns the element's older siblings, oldest first. To copy the element, write these and then
+  // text_of(). The result is empty except for a stream's metadata, whose siblings are all needed
+  // because they are merged when it is read.
   std::vector<std::string> siblings_to_copy(const storage::ElementView& element) const;
-  // Like note_element(), but with `is_sibling` the value is added beside the element's others.
+  // Like note_element(), but with `is_sibling` the value becomes a sibling of the element's
+  // existing values instead of replacing them.
   void copy_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms,
                     bool is_sibling);
 
@@ -159,8 +161,9 @@ class KeySpace final : private storage::StoreSubscriber {
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
-  // These two enclose the use of an ElementEditor for `ref.key` and `ref.entry`. `edited` is the
-  // result of its finish(). REQUIRES: the key exists, and its elements have no expiry.
+  // Call begin_edits() before using an ElementEditor on `ref.key` and `ref.entry`, and end_edits()
+  // afterwards, with the result of the editor's finish(). REQUIRES: the key exists, and its
+  // elements have no expiry.
   void begin_edits(KeyRef& ref);
   void end_edits(KeyRef& ref, storage::Entry* edited);
   // Replaces all elements of a composite value, such as a JSON document, with one root element. The
@@ -194,9 +197,9 @@ class KeySpace final : private storage::StoreSubscriber {
   // ---- siblings
   // Returns the key with all versions that a client may see ("at rest" in object.h).
   object::Object object(const KeyRef& ref) const;
-  // Returns the key's causal context on this node: the dots of its versions and of its last change,
-  // and the dots that it has seen beyond its slot clock. A write with this context supersedes all
-  // of the key's versions.
+  // Returns the key's causal context on this node: the dots (IDs of changes) of its versions and of
+  // its last change, and those that it has seen but the slot's version vector lacks. A write with
+  // this context supersedes all of the key's versions.
   object::CausalContext seen(const KeyRef& ref) const;
   // Like put() and remove(), but versions that `seen` does not cover remain as siblings.
   void put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry_ms,

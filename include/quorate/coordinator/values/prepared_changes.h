@@ -6,9 +6,10 @@
 //   …         the transaction's commands run
 //   end()     restores the keys that all other clients see
 //
-// A script repeats these steps for each time slice and each call to another node. So that begin()
-// stays cheap, the entry that one step has built is kept for the next. A collection that was
-// changed in place has its changes replayed instead, until a copy would have been cheaper.
+// A script repeats this sequence, a *step*, for each time slice and each call to another node. To
+// keep begin() cheap, the entry that one step has built for a key is kept for the next. For a
+// collection that was changed in place, the next step replays the changes instead, until all that
+// replaying has cost more than a copy.
 //
 // A key that gets a large value in pieces is *spilled*. Its further changes are not recorded,
 // because the transaction commits its final entry instead (dispatch/transactions/value_spill.h).
@@ -68,8 +69,9 @@ class PreparedChanges final : private storage::PrepareObserver {
   void flush(uint16_t db);
   bool has_flushed() const { return !flushed_.empty(); }
   bool has_flushed(uint16_t db) const { return std::ranges::contains(flushed_, db); }
-  // Inserts the prepared flushes before all other changes, one for each slot and flushed database
-  // with keys. Each removes what the slot has now. REQUIRES: each slot is given only once.
+  // Inserts the prepared flushes before all other changes: one for each of `slots` and each flushed
+  // database that has keys in that slot. Each flush removes the keys that are there now. REQUIRES:
+  // each slot is given only once.
   void add_flushes(std::span<const uint16_t> slots);
 
   bool empty() const { return changes_.empty() && flushed_.empty(); }
@@ -96,8 +98,8 @@ class PreparedChanges final : private storage::PrepareObserver {
     size_t bytes = 0;  // of its recorded changes
     bool is_spilled = false;
   };
-  // The dots of the entries in KeyState::kept. They are stored per slot, because those of a single
-  // key would have a gap wherever another key was changed.
+  // The dots (IDs of changes) of the entries in KeyState::kept. They are stored per slot, where
+  // they form long runs. A single key's dots would have a gap wherever another key was changed.
   struct SlotState {
     object::CausalContext dots;
     uint64_t step = 0;  // The last prepare step that added the dots to the slot clock.

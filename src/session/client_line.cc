@@ -13,7 +13,8 @@
 namespace quorate::redis {
 namespace {
 
-// An EXEC runs as DYN.EXEC, which carries the queued commands.
+// Returns the name for the `cmd` field. An EXEC runs internally as DYN.EXEC, but is shown as
+// "exec".
 std::string_view last_command_of(const ClientState& client) {
   if (client.last_command == nullptr) return "NULL";
   return client.last_command->code == CommandCode::dyn_exec ? "exec"
@@ -45,7 +46,8 @@ std::string_view user_name_of(const ClientState& client) {
   return client.user == nullptr ? "(superuser)" : std::string_view(client.user->name());
 }
 
-// A Stream has no file descriptor, so the line has fd=-1, as for a client of Redis without one.
+// The line always has fd=-1, because a Stream has no file descriptor. Redis shows the same for a
+// client without one.
 std::string client_line(const ShardEngine& engine, const Session& session, uint64_t now_ms) {
   const ClientState& client = session.client();
   const auto seconds_since = [&](uint64_t ms) { return now_ms > ms ? (now_ms - ms) / 1000 : 0; };

@@ -55,7 +55,8 @@ void MultiExec::queue(const Request& request) {
     reply.error("ERR Command not allowed inside a transaction");
   } else if (engine_.cluster().view().promotion() == cluster::Promotion::written &&
              is_demotion_by_sentinel(client_, *request.spec, request.args)) {
-    // Refused already here, because the rest of a Sentinel's transaction disconnects all clients.
+    // A Sentinel's demotion is refused when it is queued, so that EXEC aborts. Otherwise the other
+    // commands of that transaction would run, and disconnect all clients.
     transaction.failed = true;
     reply.error(refuse_demotion(client_));
   } else if (request.spec->has(command_flag::kWrite) && !engine_.clustered() &&
@@ -83,15 +84,18 @@ bool MultiExec::seal() {
 }
 
 MultiExec::Locks MultiExec::locks_for(const ExecRequest& whole) const {
-  // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
-  // together, and a script for Redis Cluster must keep to one slot. A master's scripts need not.
+  // A script may use keys that it does not declare. In two cases these are all in one slot: a
+  // cluster stores each database other than 0 in one slot, and `cluster-enabled yes` confines a
+  // script to one slot. The second rule does not bind the scripts that a Redis master propagates.
   const bool colocated = engine_.clustered() && !client_.is_internal &&
                          (client_.db != 0 || engine_.settings().redirects);
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
-  // The leader of the named keys runs the scripts as a Speculation.
+  // A routed EXEC needs no locks for its scripts, because the leader of the named keys first tries
+  // them without locks, and undoes them if that fails (speculation.h).
   const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
-  // A WATCH of a missing key would notice the key that an undone speculation has created. And a
-  // routed script has no client, so a replica would refuse the writes of its master's script.
+  // That attempt is not allowed in two cases. If the client watches a missing key, an undone
+  // attempt that created the key would count as a change. If the client is internal, the routed
+  // script would lose that mark, and a replica would refuse the writes of its master's script.
   const bool cannot_speculate =
       engine_.clustered() && whole.request().has_scripts &&
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));

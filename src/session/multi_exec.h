@@ -26,15 +26,16 @@ class MultiExec {
   void queue(const Request& request);
   // Closes the queue for EXEC. Returns false if that has ended the transaction with an error.
   bool seal();
-  // If the transaction must take locks and cannot go to the leader of its keys, this says which
-  // keys it may use.
+  // The locks that an EXEC takes as a distributed transaction. With `none` it is routed like a
+  // single command instead. With `any_keys` it may also use keys that its commands do not name.
   enum class Locks : uint8_t { none, named_keys, any_keys };
   Locks locks_for(const ExecRequest& whole) const;
-  // Ends the transaction, which has started as `whole` for the request `exec`.
+  // Leaves the MULTI state once the queued commands have started. `whole` is the one request that
+  // combines them, and `exec` is the client's EXEC.
   void note_started(const ExecRequest& whole, const Request& exec);
   // Ends the transaction, and replies with `error` unless it is empty.
   void end(const std::string& error);
-  // Moves the watched keys and the queued commands, if there are any, after SWAPDB.
+  // Updates the database numbers of the watched keys and the queued commands after SWAPDB.
   void swap_databases(const DatabaseMove& move);
 
  private:

@@ -12,7 +12,8 @@
 namespace quorate::redis {
 namespace {
 
-// A move aborts the transactions that watch its keys, so they get this long to end.
+// Clients that watch a key which is about to move get this long to run their EXEC, because the move
+// would abort it.
 constexpr uint64_t kWatchGraceUs = 200'000;
 constexpr uint64_t kRequestDrainUs = 600'000;
 
@@ -58,7 +59,8 @@ bool watches_moving_key(const KeyPlacement& placement, const Session& session) {
 
 }  // namespace
 
-// A write in flight has a pending reply, or blocks its session.
+// A session may still have a write in flight if a reply is pending, or if it is blocked in a
+// command that may write.
 runtime::Async<bool> drain_writes(ShardEngine& engine, SessionTable& sessions) {
   const auto have_ended = [&pause = sessions.pause()](const Session& session,
                                                       const BegunRequests& requests) {

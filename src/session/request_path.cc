@@ -23,8 +23,8 @@ RequestPath::RequestPath(Connection& connection, const Services& services)
       client_(connection.client()),
       services_(services) {}
 
-// A transaction has one origin for all its commands. If it has a CLIENT CACHING, that may ask for
-// the reads of a later script.
+// A script whose reads are to be tracked gets a special origin. All commands of a transaction share
+// one origin, so an EXEC gets the special one also if it has both a script and a CLIENT CACHING.
 uint64_t RequestPath::tracking_origin(const Request& request) const {
   if (request.spec == nullptr) return client_.origin;
   bool is_wanted = wants_next_reads(*client_.tracking);
@@ -60,8 +60,9 @@ void RequestPath::run_malformed(const Request& request) {
 
 // ---- check
 
-// Returns false, and blocks the connection, while the node may have outdated users, or while other
-// nodes do not yet report the changes that the client's cache would need.
+// Returns false, and blocks the connection, in two cases: this node is still fetching the current
+// ACL users and other definitions, or the client uses CLIENT TRACKING and the other nodes do not
+// yet send this node the invalidations for the request.
 bool RequestPath::is_ready_to_check(const Request& request) {
   if (services_.definitions.is_running() && needs_definitions(request, client_)) [[unlikely]] {
     services_.definitions.hold(connection_);
@@ -87,8 +88,8 @@ bool RequestPath::check(const Request& request, OutputBuffer& out) {
 
 // ---- admit
 
-// Returns false, and blocks the connection, during a pause or while the turn's journal batch is
-// full.
+// Returns false, and blocks the connection, during a pause. It does the same for a write if this
+// turn of the event loop has already filled its journal batch (TurnLimit).
 bool RequestPath::passes_pause(const Request& request, bool writes) {
   if (services_.pause.applies_to(writes) && !is_exempt_from_pause(request)) [[unlikely]] {
     services_.pause.hold(connection_);

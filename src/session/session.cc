@@ -24,14 +24,15 @@ namespace quorate::redis {
 namespace {
 
 constexpr size_t kReadBytesMin = 16 * 1024;
-// A session that waits stops reading when this much input has accumulated, or sooner.
+// A session whose requests cannot run yet stops reading at this much buffered input, at the latest.
 constexpr size_t kBlockedInputBytesMax = 1 << 20;
 // The amount of buffered input that is run in one turn.
 constexpr size_t kWaitingBytesPerTurn = 64 * 1024;
 // When a turn has lasted this long, the rest of a read is left for the next turn, so that other
 // clients get their replies.
 constexpr uint64_t kLongTurnUs = 4000;
-// An argument of 6 bytes on the wire can take 100 bytes of memory while its request runs.
+// The number of arguments is limited, because one that takes 6 bytes on the wire can take 100 bytes
+// of memory while its request runs.
 constexpr int64_t kRequestArgumentsMax = int64_t{1} << 23;
 
 // Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
@@ -295,7 +296,8 @@ void Session::pause_reading() {
   stream().pause_reading();
 }
 
-// If requests are likely to wait, connections should leave them in their sockets.
+// Whether new requests would probably have to wait. The session then reads less, so that they stay
+// in the socket.
 bool Session::is_congested() const {
   return services_.connections.flight_budget.is_tight() || !services_.path.turn_limit.has_room() ||
          services_.path.pause.applies_to(true);
@@ -308,8 +310,9 @@ bool Session::may_read() const {
   return input_end_ == 0 || input_end_ <= waiting_input_bytes_max();
 }
 
-// Requests that cannot start stay in the socket, where they take no memory of this process. But a
-// client that may wait for long is read further, because only a read shows that it has closed.
+// Returns how much waiting input may be buffered before reading pauses. The limit is low if
+// requests cannot start, because in the socket they take no memory of this process. It is high if
+// the client may wait for long, because only a read shows that the client has disconnected.
 size_t Session::waiting_input_bytes_max() const {
   if (waits() || services_.path.pause.is_by_command()) return kBlockedInputBytesMax;
   const bool has_waiting_request = is_blocked() || backlog_ != Backlog::none;
@@ -394,7 +397,8 @@ void Session::resume() {
 }
 
 void Session::on_closed() {
-  // A turn may poll twice, and the connection may close after a read of the first poll.
+  // First run the requests that TurnInput still holds for this session. The event loop may poll
+  // twice in one turn, so the connection can close between a read and the end of that turn.
   run_collected_read();
   const auto self = shared_from_this();
   discard_output();

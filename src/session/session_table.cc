@@ -54,7 +54,8 @@ SessionTable::SessionTable(ShardEngine& engine,
                  {pause_, completed_scripts_, *direct_requests_, *forwarder_}},
                 [this](uint64_t client_id) { remove(client_id); }} {}
 
-// The last reference to a connection may be in a task of another thread.
+// The connections are unlinked here, because a task of another thread may hold the last reference
+// to one, and destroy it after the table.
 SessionTable::~SessionTable() { connections_.open.clear(); }
 
 template <class Predicate>
@@ -75,7 +76,8 @@ void SessionTable::open(std::unique_ptr<runtime::Stream> stream, uint64_t client
 }
 
 void SessionTable::open_internal(std::unique_ptr<runtime::Stream> stream) {
-  // Ordinary clients count from 1, and those of the link to a master from 2^62.
+  // These ids begin at 2^61, between those of ordinary clients (from 1) and those of the link to a
+  // Redis master (from 2^62).
   uint64_t client_id = uint64_t{1} << 61;
   while (contains(client_id)) ++client_id;
   open(std::move(stream), client_id, InternalClient::yes);

@@ -61,7 +61,9 @@ runtime::Async<void> WaitRequest::run() {
   ended_(ending == Ending::with_count ? std::optional(copies()) : std::nullopt);
 }
 
-// A failed node cannot confirm its loose writes, which matters only until the next write.
+// Decides which nodes to ask about which slots. A node that has made loose writes is asked itself.
+// If it has failed and the connection's latest write went elsewhere, the present leaders are asked
+// instead, so that one failure does not make every later WAIT time out.
 void WaitRequest::collect() {
   const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
@@ -105,7 +107,8 @@ runtime::Async<void> WaitRequest::count_all() {
   }
 }
 
-// Ends the request, unless this part has enough copies before the others or the view changes.
+// Polls one part for its copies, and ends the WAIT once all parts have enough. It returns without
+// ending the WAIT if only this part has enough, or if the cluster view has changed.
 runtime::Async<void> WaitRequest::count_copies(Part& part,
                                                const runtime::Future<bool>& has_new_view) {
   const Counts counts;
@@ -155,7 +158,8 @@ runtime::Async<void> WaitRequest::serve_client_unblock() {
   }
 }
 
-// run() replies in a later task, but CLIENT UNBLOCK must see at once that the client does not wait.
+// The client stops counting as blocked here, although run() replies only in a later task. Otherwise
+// a CLIENT UNBLOCK in between would report that it has unblocked the client.
 void WaitRequest::end(Ending ending) {
   if (is_connected()) engine_.sessions().find(client_id_)->client().unblock = nullptr;
   ending_.setter()(ending);

@@ -18,8 +18,9 @@ namespace quorate::redis {
 
 struct KeyListing {
   std::vector<std::string> request;  // for the first page
-  // Reads a page up to its keys, which must be the rest of the reply. It changes `request` into the
-  // one for the next page, or clears it after the last.
+  // Parses the header of a page, and leaves `page` at the keys, which must be the rest of the
+  // reply. It changes `request` into the request for the next page, or clears it after the last
+  // page.
   std::function<void(ReplyReader& page, std::vector<std::string>& request)> read_header;
   uint16_t db = 0;  // the number that clients see
   // The user on whose behalf the keys are removed (Request::restricted_as), and whether a key that

@@ -33,7 +33,8 @@ class RequestPath {
   // REQUIRES: `services` outlives all calls.
   RequestPath(Connection& connection, const Services& services);
 
-  // Returns the Request::origin for a request of this client. REQUIRES: it has tracking on.
+  // Returns the Request::origin, which identifies this client to CLIENT TRACKING. REQUIRES: the
+  // client has tracking on.
   uint64_t tracking_origin(const Request& request) const;
   Dispatch run(const Request& request);
   // Runs a request whose number of keys is wrong, so that the command's handler reports that.

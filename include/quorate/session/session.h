@@ -1,10 +1,11 @@
 // Session is one client connection on its shard. It reads and parses requests, and passes each to
 // its RequestPath. As a Connection, it writes the replies in the order of the requests.
 //
-// All complete requests of a read are parsed at once, and run together with those of the shard's
-// other connections (TurnInput). A request whose key is on disk, on another shard or on another
-// node reserves its position in the ReplyQueue, and later requests go on. A distributed transaction
-// waits for all earlier requests and blocks all later ones.
+// All complete requests of a read are parsed at once. They run together with those that the shard's
+// other connections have read in the same turn, which is one pass of the event loop (TurnInput). A
+// request whose key is on disk, on another shard or on another node reserves its position in the
+// ReplyQueue, and later requests go on. A distributed transaction waits for all earlier requests
+// and blocks all later ones.
 //
 // Thread: the shard's.
 #pragma once
@@ -40,7 +41,7 @@ class Session final : public Connection, private TurnInput::Reader {
           uint64_t client_id, InternalClient internal_client);
 
   void start();
-  // Accepts no more input, ends any wait for an element, and closes after the last reply.
+  // Accepts no more input, ends a blocking pop or WAIT, and closes after the last reply.
   void drain();
 
   size_t input_bytes() const { return input_.size(); }
@@ -53,10 +54,10 @@ class Session final : public Connection, private TurnInput::Reader {
 
   // Whether the client waits in a blocking pop or in WAIT.
   bool waits() const { return blocking_pop() != nullptr || client().unblock; }
-  // The same, but a blocking pop counts only once it has found its keys empty and is queued on
-  // them.
+  // Like waits(), but a blocking pop counts only once it has found all its keys empty.
   bool is_reported_blocked() const;
-  // Ends that command with an error, or as if it had timed out. Returns false if there is none.
+  // Ends a blocking pop or WAIT with an error, or as if it had timed out. Returns false if the
+  // client is in neither.
   bool unblock_client(bool as_error);
 
   // Applies SWAPDB: the selected database is now stored under another number.
@@ -64,7 +65,7 @@ class Session final : public Connection, private TurnInput::Reader {
   // Applies a change of the ACL users, and ends what the client may no longer do. With
   // `reauthenticate` a client whose user has changed loses its authentication.
   void refresh_user(bool reauthenticate);
-  // Applies the engine's settings to its limits.
+  // Updates the limits of the parser and the connection from the engine's settings.
   void update_limits();
 
   // Connection

@@ -1,8 +1,8 @@
 // SessionTable owns the client connections of one shard, by client id.
 //
-// It opens and drains them, runs their input and sends their replies at the end of each turn, and
-// has the state that they share: the turn's input, the pause, and the limits on their work and
-// their memory. Thread: the shard's.
+// It opens and drains them. At the end of each turn (one pass of the event loop) it runs their
+// input and sends their replies. It also has the state that they share: the turn's input, the
+// pause, and the limits on their work and their memory. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -85,7 +85,8 @@ class SessionTable final : public ConnectedClients {
   void serve_peers(cluster::PeerCalls& calls);
   // Runs the requests that were parsed in this turn so far.
   void run_parsed_requests();
-  // Does the same, and starts the requests that were routed to this shard in this turn.
+  // Like run_parsed_requests(), and then starts the requests that were routed to this shard in this
+  // turn.
   void run_turn();
   // Sends the replies of this turn, whose journal batch has been written.
   void flush();

@@ -1,10 +1,11 @@
 // WaitRequest runs one WAIT command (blockForReplication() in Redis).
 //
-// It asks the present leaders of the slots that the connection has written, and the nodes that have
-// made its loose writes. Each responds with the number of other replicas that have all changes of
-// those slots, and the client gets the lowest of these numbers. A shard that reports too few gets
-// another request, to which it responds when the number has grown (long polling). A request is
-// retried at intervals only during a failover. A closed connection is noticed when a request ends.
+// It asks the present leaders of the slots that the connection has written. For a loose write,
+// which is one that needs no majority, it asks the node that made the write. Each responds with the
+// number of other replicas that have all changes of those slots, and the client gets the lowest of
+// these numbers. A shard that reports too few gets another request, to which it responds when the
+// number has grown (long polling). A request is retried at intervals only during a failover. A
+// closed connection is noticed when a request ends.
 //
 // Thread: the connection's shard.
 #pragma once

@@ -1,6 +1,6 @@
 // ChangeApplier applies the prepared changes of a distributed transaction on this shard. They were
-// prepared here, or on the node that led their keys at the time. All are applied in one turn, so a
-// replica receives all of them or none.
+// prepared here, or on the node that led their keys at the time. All are applied in one turn (pass
+// of the event loop), whose changes a replica receives all or not at all.
 //
 // Call decode(), and then commit() once the keys() may be changed. Thread: the shard's.
 #pragma once
@@ -34,9 +34,11 @@ class ChangeApplier {
   ChangeApplier(ShardEngine& engine, TransactionChanges changes)
       : engine_(engine), slots_(std::move(changes)) {}
 
-  // Interns the actors that the changes name, and decodes the changes.
+  // Decodes the changes, after it has mapped the actors in their dots (node ID and epoch) to this
+  // shard's handles.
   runtime::Async<runtime::Status> decode();
-  // Loads the cold keys of a slot whose flush does not cover all changes that this replica has.
+  // Loads a slot's keys from disk if the transaction flushes the slot but this replica has changes
+  // that the flush has not seen. Those changes must survive the flush.
   runtime::Async<runtime::Status> load_flushed_keys();
   // The keys that are changed, without duplicates.
   std::span<const object::Key> keys() const { return keys_; }

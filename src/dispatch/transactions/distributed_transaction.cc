@@ -66,7 +66,9 @@ DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request requ
 
 Async<void> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
-  // Only a two-phase commit can undo the other parts when one lacks its links.
+  // A command that follows links to keys which it does not name (linked_keys.h) may lock any key
+  // from the start. A divisible one tries without that first, because its two-phase commit can undo
+  // the other parts if one part lacks a linked key.
   const bool has_links = follows_links(request());
   if (has_links && !is_divisible() && (origin_.clustered() || request().keys.size() > 1))
     any_keys_ = true;
@@ -112,12 +114,13 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_locks() 
     co_return Attempt::again;
   }
 
-  // A query takes many turns, so it keeps only its keys locked, and not their slots.
+  // A query runs for long, so a lone node narrows its locks from whole slots to the named keys.
   if (is_query(spec) && !any_keys_) driver.keep_keys();
   LockedCommands commands(origin_, driver, any_keys_);
   const std::string text = co_await commands.run(request());
 
-  // One shard may be out of memory, for example, while others have prepared their keys.
+  // A divisible command aborts if any of its parts has failed. For example, one shard may be out of
+  // memory while others have prepared their keys.
   const bool has_failed =
       is_divisible() && text.starts_with('-') && !driver.two_phase()->was_refused();
   if (has_failed) driver.refuse_commit();
@@ -129,7 +132,8 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_locks() 
   const uint64_t now_us = origin_.loop().clock().latest_us();
   if (first_abort_us_ == 0) first_abort_us_ = now_us;
   const uint64_t waited_us = now_us - first_abort_us_;
-  // If a node has failed, a script may be the cause, and would crash the next leader too.
+  // An attempt without effect is repeated, unless it has sent a script to a participant. That
+  // script may have crashed the node, and would crash the next leader too.
   if (did_nothing && !has_failed && !driver.has_sent_script() && waited_us < kRepeatTimeoutUs) {
     co_await runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_return Attempt::again;
@@ -151,7 +155,8 @@ TransactionDriver::Options DistributedTransaction::lock_options() {
   return options;
 }
 
-// Returns whether a SWAPDB came before the locks. The request then has other keys than were locked.
+// Updates the request and returns true if a SWAPDB has run since its keys were computed. Any locks
+// that it has taken are then on the wrong keys.
 bool DistributedTransaction::follow_swapdb() {
   if (databases_ == origin_.databases()) return false;
   request_.follow({databases_, origin_.databases(), origin_.placement()});

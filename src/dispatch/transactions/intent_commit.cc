@@ -35,7 +35,9 @@ std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except
   return slots;
 }
 
-// A participant on this node saves a round trip. Returns null if no branch has changes.
+// Chooses the participant that decides. It is the origin's own if a receipt is recorded. Otherwise
+// it is one with changes, preferably on this node, which saves a round trip. Returns null if no
+// branch has changes.
 const Parcel* choose_decider(const CommitPlan& plan, unsigned shard) {
   const Parcel* decider = nullptr;
   for (const Parcel& branch : plan.branches) {
@@ -54,8 +56,8 @@ Async<bool> call_branches(ShardEngine& origin, const CommitPlan& plan, const Par
   return call_participants(origin, std::move(requests));
 }
 
-// A participant reports its progress at least once a second, so a large value needs no longer
-// timeout.
+// Repeats each request while its verdict is `advancing`. A participant responds at least once a
+// second while it writes a large value, so the usual timeout suffices.
 Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitRequests& requests) {
   std::vector<CommitVerdict> verdicts(requests.size(), CommitVerdict::advancing);
   while (std::ranges::contains(verdicts, CommitVerdict::advancing)) {
@@ -73,7 +75,9 @@ Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitR
   co_return verdicts;
 }
 
-// If the deciding participant fails, its successor says whether the decision was adopted.
+// Sends the `decide` request. If its result is unknown, this asks the present leader of the
+// deciding slot until the timeout. After a failover, that node knows whether the decision has
+// survived.
 Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequest request) {
   if (!request.effects.empty() && origin.outbox().is_behind(decider.node)) {
     co_return CommitVerdict::aborted;
@@ -92,7 +96,8 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
   co_return verdict;
 }
 
-// Their intents have no changes. If a request is lost, the participant asks for the outcome.
+// Tells the participants that have only read to release their locks, and does not wait for them. A
+// participant that misses the request asks for the outcome itself.
 void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest request) {
   request.slots.clear();
   for (const Parcel& branch : plan.branches) {
@@ -114,7 +119,8 @@ void forget_outcome(ShardEngine& origin, const CommitRequest& request) {
   send_step(origin, request_to(leader_of_slot(origin, request.deciding_slot), request));
 }
 
-// A group that rolls back gets its intents again, and must still find the outcome.
+// Erases the outcome once all groups have the applied changes on disk. Until then a power cut can
+// bring a group's intents back, and the group must still find the outcome.
 Async<void> forget_when_synced(ShardEngine& origin, CommitRequest request,
                                std::vector<uint16_t> groups) {
   co_await sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);

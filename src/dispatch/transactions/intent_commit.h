@@ -1,5 +1,9 @@
-// These functions commit a distributed transaction with intents
+// These functions are the transaction coordinator's side of two-phase commit
 // (docs/internals/distributed-transactions.md, "Commit"). intent_participant.h is the other side.
+//
+// A *branch* is a participant's state for one transaction. An *intent* is the replicated prepare
+// record of one slot. One participant *decides*: it commits its changes together with the
+// *outcome*, which is the commit record and is stored in the deciding slot.
 //
 // Thread: the shard of the sender.
 #pragma once
@@ -18,7 +22,8 @@
 namespace quorate::redis {
 
 // The deciding participant keeps an outcome at least this long, unless the transaction coordinator
-// has it erased. So that node trusts the verdict `aborted` only for a part of this time.
+// has it erased. An erased outcome reads as `aborted`, so the transaction coordinator trusts that
+// verdict only for the first half of this time.
 inline constexpr uint64_t kOutcomeKeptUs = 30'000'000;
 
 struct CommitRequest {
@@ -29,7 +34,7 @@ struct CommitRequest {
     apply,     // The transaction has committed, so apply the intents of the slots.
     inquire,   // Report the outcome. A transaction that has not committed is aborted.
     forget,    // All intents are applied, so erase the outcome.
-    // The others need cluster::kTransactionFormat. These two come before `prepare`.
+    // The following kinds need cluster::kTransactionFormat. `spill` and `flush` precede `prepare`.
     spill,  // Write some more pieces of the branch's large values to their spill keys.
     flush,  // Add a flush of the databases in the slots to the branch.
     sync,   // This goes to every replica of the deciding slot (replica_sync.h).
@@ -69,18 +74,20 @@ enum class CommitVerdict : uint8_t {
 StepRequest request_to(const Destination& to, const CommitRequest& request);
 CommitVerdict verdict_in(const StepResponse& response);
 
-// Unless the outcome is `done`, branches may be left for the caller to end.
+// Runs all phases of the commit. Unless the result is `done`, the caller must end the branches,
+// which may still hold locks.
 runtime::Async<TransactionParticipant::Outcome> commit_with_intents(ShardEngine& origin,
                                                                     CommitPlan plan);
 // Sends the participants their requests in parallel, repeats those that are advancing, and returns
 // whether all are done.
 using CommitRequests = std::vector<std::pair<Destination, CommitRequest>>;
 runtime::Async<bool> call_participants(ShardEngine& origin, CommitRequests requests);
-// Asks the present leader of the deciding slot once.
+// Asks the present leader of the deciding slot for the outcome, without retries. That aborts the
+// transaction if it has not committed.
 runtime::Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
                                               uint16_t deciding_slot);
-// Has the present leaders of the request's slots apply their intents. Returns the slots for which
-// that has not succeeded.
+// Makes the present leaders of the request's slots apply their intents. Returns the slots for which
+// that has failed.
 runtime::Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request);
 
 }  // namespace quorate::redis

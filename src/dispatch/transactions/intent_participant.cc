@@ -48,7 +48,7 @@ Async<void> IntentParticipant::serve(object::NodeId from, CommitRequest request,
   using Kind = CommitRequest::Kind;
   CommitVerdict verdict = CommitVerdict::unknown;
   if (is_valid(request)) {
-    // These are in the order of the kinds.
+    // The handlers are in the order of CommitRequest::Kind.
     constexpr std::array kHandlers{
         &IntentParticipant::validate, &IntentParticipant::prepare, &IntentParticipant::decide,
         &IntentParticipant::apply,    &IntentParticipant::inquire, &IntentParticipant::forget,
@@ -67,13 +67,14 @@ bool IntentParticipant::holds_locks(const BranchRef& branch) const {
          !branch->ended && !branch->locking && !branch->has_lost_term(terms());
 }
 
-// Changes without the prepare phase get no further turn that could reach the write quorum.
+// A majority suffices for prepared changes, because a later turn applies them and waits for W.
+// Unprepared changes are applied already, so they need W now.
 bool IntentParticipant::suffices(Copies copies, const TransactionBranch& branch) {
   return copies >= (branch.has_unprepared_changes ? Copies::write_quorum : Copies::majority);
 }
 
-// The transaction has committed, so the intents that only lock keys are needless. One with changes
-// that no request has named becomes an orphan.
+// Resets the branch after a commit, and erases the intents that only lock keys. An intent that
+// still has changes, because no request has named its slot, is left to IntentRecovery.
 void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef& branch) {
   for (const uint16_t slot : std::exchange(branch->intent_slots, {})) {
     const auto intent = storage::Intent::decode(intents().find({slot, request.commit}));
@@ -87,7 +88,8 @@ void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef
   if (request.locks == Locks::release) engine_.participant().end(request.commit.transaction);
 }
 
-// With appendfsync always, this node's own copy counts only once it is synced.
+// Waits until the current turn has committed in each of these terms. With `appendfsync always` it
+// also waits until this node's own journal is on disk.
 Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<TermId> of) {
   const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
   const uint64_t timed_out = replicator.write_quorum().turns_timed_out();
@@ -103,7 +105,8 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
     const bool has_committed = co_await commit;
     if (!has_committed) co_return Copies::too_few;
   }
-  // Another node may send the next events of these keys.
+  // Wait until the keyspace events of these changes are delivered. Another node may send the next
+  // events for the same keys, which must not overtake them.
   co_await engine_.effects().await_delivery();
   const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
@@ -111,7 +114,8 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
   co_return may_lack_copies ? Copies::majority : Copies::write_quorum;
 }
 
-// Commits the turns, while the replicas sync the request's records in these slots.
+// Waits until the turns of these terms have committed, and a majority has the request's records in
+// `slots` on disk. Both waits run in parallel.
 Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitRequest& request,
                                                                    std::vector<TermId> of,
                                                                    std::vector<uint16_t> slots) {
@@ -162,7 +166,9 @@ Async<CommitVerdict> IntentParticipant::flush(CommitRequest request) {
   co_return join_terms(*branch) ? CommitVerdict::done : CommitVerdict::aborted;
 }
 
-// A flush must not remove the spill key of another transaction that may have committed.
+// Adds the branch's flushes of the selected slots to its changes. It fails if a flush needs keys
+// from disk, or if another transaction has an intent for a large value. That transaction may have
+// committed, and the flush would remove the hidden key that holds its value (value_spill.h).
 bool IntentParticipant::prepare_flushes(const CommitRequest& request, TransactionBranch& branch,
                                         const std::function<bool(uint16_t slot)>& is_selected) {
   if (!branch.prepared.has_flushed()) return true;
@@ -182,8 +188,9 @@ bool IntentParticipant::prepare_flushes(const CommitRequest& request, Transactio
 
 // ---- prepare
 
-// All locks of the transaction were taken before this. So they were all valid at one time if each
-// term is still the latest, which a lease or the commit of a turn proves.
+// Confirms that this node's term is still the latest in each slot of a read-only branch, by a lease
+// or by committing a turn. The transaction took all its locks before it sent this request. So if
+// every participant confirms, all locks were valid at the same time.
 Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
   const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || !branch->prepared.empty()) co_return CommitVerdict::aborted;
@@ -217,12 +224,15 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
       !engine_.shard_cluster()->admission().rely_on(branch->slots)) {
     co_return false;
   }
-  // The deciding slot has changed its leader, and an intent would pass for its outcome.
+  // Refuse if this branch has the deciding slot but was not asked to decide, which means that the
+  // slot has changed its leader. An intent in that slot would be mistaken for the outcome.
   if (!deciding && std::ranges::count(branch->slots, request.deciding_slot) != 0) co_return false;
   branch->committing_round = request.commit.round;
   if (!write_intents(request, *branch, deciding)) co_return false;
   std::vector<TermId> others = branch->terms;
-  // An election could not discard the decision if its keys had uncommitted loose changes.
+  // The deciding group normally need not commit a turn before the decision. It must if the branch
+  // has large values, or if the cluster's writes are loose. An election could not discard the
+  // decision while its keys had uncommitted loose changes.
   if (deciding && branch->spills.empty() && engine_.shard_cluster()->view()->has_strict_writes()) {
     std::erase(others, *deciding);
   }
@@ -242,8 +252,9 @@ bool IntentParticipant::join_terms(TransactionBranch& branch) {
                              [](const object::OwnedChange& of) { return of.change.slot; });
 }
 
-// The keys that were only read are named, too. If a failover released one of them, a client could
-// overwrite it, and then still read the old value of a key in the deciding group at a replica.
+// Writes an intent for each slot outside the deciding group. The intents also lock the keys that
+// were only read. Otherwise a failover could release such a key, and a client could overwrite it
+// and then still read an old value of the deciding group at a replica, which is not serializable.
 bool IntentParticipant::write_intents(const CommitRequest& request, TransactionBranch& branch,
                                       const std::optional<TermId>& deciding) {
   const auto needs_intent = [&](uint16_t slot) { return terms().term_of(slot) != deciding; };
@@ -341,8 +352,9 @@ std::optional<std::vector<coordinator::TermId>> IntentParticipant::terms_of(
   return all;
 }
 
-// A second turn with the same loose changes could still be in the tail when the keys are free
-// again, and would keep an election from discarding their next changes.
+// Only one request at a time applies a commit. A second one would replicate the same loose changes
+// again, and that turn could still be uncommitted when the keys are unlocked. It would then keep an
+// election from discarding the next changes of those keys.
 Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
   const storage::CommitId commit = request.commit;
   if (!applying_.insert(commit).second) {
@@ -362,7 +374,9 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
   runtime::Status status;
-  // This node may also have taken over the intents of another participant.
+  // The branch's own changes are used if it has prepared all requested slots and no flush.
+  // Otherwise the changes come from the intents, which this node may have taken over from another
+  // participant.
   if (branch != nullptr && !branch->prepared.has_flushed() &&
       std::ranges::includes(branch->intent_slots, request.slots)) {
     status = apply_prepared(request, *branch);
@@ -388,8 +402,8 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   co_return copies == Copies::write_quorum ? CommitVerdict::done : CommitVerdict::unknown;
 }
 
-// The changes of an intent are loose. The next leader would apply them with the same dots, so no
-// election may discard them.
+// The changes are applied as loose ones, so that no election discards them. The next leader could
+// not apply them again, because their dots would already count as seen.
 runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
                                                   const TransactionBranch& branch) {
   object::SlotSet slots;
@@ -400,7 +414,8 @@ runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
                         [&](uint16_t slot) { return slots.contains(slot); });
 }
 
-// Changes merge in any order, so this node need not have the earlier ones of the keys yet.
+// Applies the changes that are stored in the intents. This node need not have the earlier changes
+// of the keys yet, because changes merge in any order.
 Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   TransactionChanges changes;
   for (const uint16_t slot : request.slots) {
@@ -428,7 +443,8 @@ Async<CommitVerdict> IntentParticipant::forget(CommitRequest request) {
 
 // ---- inquire
 
-// This aborts a transaction that has not committed yet.
+// Reports the outcome. If there is none yet, it ends the branch, so that the transaction can never
+// commit.
 Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
   const std::vector<uint16_t> slots(1, request.deciding_slot);
   const std::optional<std::vector<TermId>> served = terms_of(slots);

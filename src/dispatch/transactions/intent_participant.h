@@ -1,11 +1,14 @@
-// IntentParticipant is a shard's side of the commit of distributed transactions with
-// intents (docs/internals/distributed-transactions.md, "Commit"). intent_commit.h sends the
-// requests.
+// IntentParticipant is a shard's side of two-phase commit
+// (docs/internals/distributed-transactions.md, "Commit"). intent_commit.h sends the requests.
+//
+// A *branch* is this shard's state for one transaction. An *intent* is the replicated prepare
+// record of one slot, and the *outcome* is the commit record, which the deciding group stores. A
+// *turn* is one pass of the event loop, whose changes replicate as a unit like a Raft log entry. An
+// election may discard uncommitted *strict* changes, but never *loose* ones.
 //
 // Invariants:
 // - An intent or an outcome is written only in the term in which the branch has locked its keys.
-// - The changes of the deciding group and the outcome are in one turn, whose changes a replica
-//   applies all or not at all.
+// - The changes of the deciding group and the outcome are in one turn.
 // - An intent is erased only when its changes have committed, or the transaction is aborted.
 // - No verdict rests on the absence of a record before a turn has confirmed this node's term.
 //
@@ -42,7 +45,7 @@ class IntentParticipant {
  private:
   using TermId = coordinator::TermId;
   using BranchRef = std::shared_ptr<TransactionBranch>;
-  // How many copies the turns of some terms have.
+  // How many replicas have stored the awaited turns.
   enum class Copies : uint8_t { too_few, majority, write_quorum };
 
   coordinator::Terms& terms() const { return engine_.shard_cluster()->terms(); }

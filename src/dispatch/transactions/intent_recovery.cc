@@ -95,8 +95,9 @@ void IntentRecovery::check() {
   for (const storage::RecordId& owner : abandoned) engine_.coroutines().start(abandon(owner));
 }
 
-// An outcome is erased only after all intents were applied. So `aborted` makes a record needless
-// even if the transaction has committed.
+// Asks for the outcome, and then completes the commit or erases its records. A committed
+// transaction also reads as `aborted` once its outcome is erased. Erasing is right then too,
+// because all its intents were applied before that.
 runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
   const CommitVerdict verdict = co_await inquire_outcome(engine_, commit, deciding_slot);
   if (verdict == CommitVerdict::aborted) {
@@ -108,7 +109,9 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
   if (const auto at = commits_.find(commit); at != commits_.end()) at->second.is_resolving = false;
 }
 
-// A node that has become a lone one meanwhile holds no elections, and applies its own intents.
+// Applies the intents of the slots that this node leads, or all of them if it has become a lone
+// node. After kOutcomeKeptUs the leader of the deciding slot also has the other groups apply
+// theirs, and erases the outcome.
 runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};

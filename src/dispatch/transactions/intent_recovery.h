@@ -1,12 +1,14 @@
-// IntentRecovery completes the distributed transactions whose branch or transaction coordinator is
-// gone (docs/internals/distributed-transactions.md, "Failures").
+// IntentRecovery completes the distributed transactions whose participant or transaction
+// coordinator has failed (docs/internals/distributed-transactions.md, "Failures").
 //
-// An intent without a branch is an *orphan*. The leader of its slot asks the deciding group for the
-// outcome at once, and then applies or erases it. No timeout ends an intent. Other replicas ask
-// much later, and only in order to erase the records that they still have by accident.
+// An intent is the replicated prepare record of a slot (intent_commit.h). It is an *orphan* if this
+// shard no longer has the transaction's in-memory state, its branch. The leader of the slot then
+// asks the deciding group for the outcome at once, and applies or erases the intent. No timeout
+// ends an intent. Other replicas ask much later, and only in order to erase records whose erasure
+// they have missed.
 //
-// A spill key without a branch and without an intent is removed. That needs no inquiry, which would
-// abort a transaction that is still writing the key.
+// The hidden key of a large value (value_spill.h) is removed if it has neither a branch nor an
+// intent. That needs no inquiry, which would abort a transaction that is still writing the key.
 //
 // Thread: the shard's.
 #pragma once
@@ -29,7 +31,8 @@ class IntentRecovery {
   IntentRecovery(ShardEngine& engine, IntentParticipant& participant)
       : engine_(engine), participant_(participant) {}
 
-  // Begins what is due. Call it regularly while there are records.
+  // Starts the recovery of each record that has waited long enough. Call it regularly while there
+  // are records.
   void check();
   // Whether a slot that this node leads has an orphan.
   bool has_orphans() const;

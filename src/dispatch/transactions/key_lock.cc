@@ -37,7 +37,8 @@ KeyLock::Reply KeyLock::take() {
   driver_.keep_keys();
   is_prepared_ = is_atomic && driver_.commits_once();
   driver_.set_prepares(is_prepared_);
-  // The first command must not run within the handler of another one, such as MIGRATE.
+  // Yield, so that the first command does not run within the handler of the calling one, such as
+  // MIGRATE.
   co_await runtime::yield(origin_.loop());
   co_return std::string();
 }

@@ -18,7 +18,8 @@ namespace {
 
 using runtime::Async;
 
-// A committed key that expires this soon may be gone before a scan reaches it.
+// SCAN adds a changed key to its first page also if the committed version expires within this time,
+// because that version may be gone before the scan reaches it.
 constexpr uint64_t kScanDurationMs = 5000;
 
 // The keys that KEYS or SCAN asks for.
@@ -146,8 +147,9 @@ class KeyspaceRead {
     reply_.integer(count);
   }
 
-  // The first page has the new keys, because the scan may go on after the transaction has ended.
-  // A scan that has begun before they existed need not return them.
+  // The keys that the transaction has created are all added to the first page, because the scan may
+  // go on after the transaction has ended. A scan that began before they existed need not return
+  // them.
   void amend_page(std::string_view reply) {
     const KeyFilter filter = KeyFilter::of_scan(request_.args.subspan(2));
     const ScanPage page = ScanPage::parse(reply).value_or(ScanPage());
@@ -158,7 +160,8 @@ class KeyspaceRead {
     write_keys(names);
   }
 
-  // Listing all keys is rare, unless the transaction has removed a large part of them.
+  // If the transaction has removed the key that RANDOMKEY picked, this lists all keys and picks
+  // another. That is rare, unless the transaction has removed a large part of the keys.
   Async<void> amend_random_key(std::string_view reply) {
     ReplyReader picked(reply);
     const std::string_view name = picked.bulk();

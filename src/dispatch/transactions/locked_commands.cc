@@ -22,7 +22,8 @@
 
 namespace quorate::redis {
 
-// A step of a command that follows links (linked_keys.h), and the chain of steps that it is in.
+// One step of a command that follows links from key to key (linked_keys.h). A step may return
+// further steps, which belong to the same chain.
 struct LinkStep {
   size_t chain = 0;
   RemoteKeys::Words words;
@@ -62,8 +63,8 @@ Request derived_request(const ShardEngine& engine, const Request& parent, Args a
   return request;
 }
 
-// Returns the first steps of a command, and for each of its parts the step that has it. With
-// `groups_by_key`, all parts with the same key are in one step.
+// Returns the first steps of a command, and for each part of the command (a key with its arguments)
+// the index of its step. With `groups_by_key`, all parts with the same key are in one step.
 std::pair<std::vector<LinkStep>, std::vector<size_t>> first_steps(const Request& command,
                                                                   bool groups_by_key) {
   const size_t parts = SplitRequest::divides(command) ? command.keys.size() : 1;
@@ -82,8 +83,8 @@ std::pair<std::vector<LinkStep>, std::vector<size_t>> first_steps(const Request&
   return {std::move(steps), std::move(step_of_part)};
 }
 
-// Each chain of steps has replied with an error, or with an array that has an element for each of
-// its parts.
+// Merges the replies of the chains into one array, in the order of the command's parts. Each reply
+// is an array with an element for each part of its chain, or an error, which becomes the result.
 std::string merge_chains(const std::vector<std::string>& replies,
                          const std::vector<size_t>& chain_of_part) {
   if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end())
@@ -100,7 +101,8 @@ std::string merge_chains(const std::vector<std::string>& replies,
   return merged;
 }
 
-// Appends to `text` and `next` what a step has replied. Returns false if it has failed.
+// Appends a step's output to `text`, and the steps that it returns to `next`. Returns false if the
+// step has failed.
 bool read_step(std::string_view reply, size_t chain, std::string& text,
                std::vector<LinkStep>& next) {
   ReplyReader in(reply);
@@ -115,7 +117,8 @@ bool read_step(std::string_view reply, size_t chain, std::string& text,
   return in.ok();
 }
 
-// An abort does not undo such a command, so its transaction must not run again.
+// Whether the command changes something other than keys, such as a function library. An abort does
+// not undo that, so the transaction must not be retried afterwards.
 bool changes_functions(const CommandSpec& spec) {
   return spec.has(command_flag::kWrite) && spec.gather == Gather::none &&
          !spec.changes_unnamed_keys();
@@ -230,7 +233,8 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     if (transaction_ != nullptr && changes_functions(*command.spec)) transaction_->note_change();
     co_await origin_.runner().run_to_end(command, reply, command.client);
   }
-  // The error would end a script between two of its writes, so it starts again instead.
+  // If the cluster refuses a command over all keys in a script that has already written, the
+  // transaction aborts and the script starts again. The error would otherwise end it half done.
   if (commits_once && !is_exec_ && transaction_->has_uncommitted_effects() &&
       is_gathered(*command.spec) && is_cluster_error(code_in_reply(reply.view()))) {
     transaction_->refuse_commit();
@@ -244,10 +248,10 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   co_return std::string(reply.view());
 }
 
-// Prepares for a flush, a search or a query, and returns false if the transaction has aborted.
-// A flush joins the commit, and a query by labels reads the prepared changes. A search index has
-// only committed keys. So the transaction commits now if it will write nothing more, and otherwise
-// the search checks that its keys are unchanged.
+// Lets a flush, a search or a query see the transaction's earlier changes, and returns false if the
+// transaction has aborted. A flush joins the commit, and a time series query reads the prepared
+// changes. A search index has only committed keys. So the transaction commits now if it will write
+// nothing more, and otherwise the search checks that its keys are unchanged.
 Async<bool> LockedCommands::show_changes_to(const Request& command) {
   const CommandSpec& spec = *command.spec;
   if (spec.locks_matches) co_return true;  // If it must commit, it first locks its matches.
@@ -318,8 +322,8 @@ bool LockedCommands::is_last_use_of_target(const Request& command) const {
 }
 
 // Runs a command on one shard, with copies of the keys that are elsewhere. A large value takes one
-// pass of the loop for each piece. Unless the transaction commits once, the pieces have no prepare
-// phase and cannot be undone, so the earlier commands commit before them.
+// pass of the loop for each piece. Without TransactionCoordinator::commits_once(), the pieces take
+// effect at once and cannot be undone, so the earlier commands commit before them.
 Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
   Request command = commands_[index];
   std::string& reply = replies.all()[index];
@@ -330,7 +334,8 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
     reply = remote_keys.error_reply();
     const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
     const bool prepares = is_whole || transaction_ == nullptr || transaction_->commits_once();
-    // The parts so far must not commit without the rest.
+    // If a later piece fails, the transaction aborts, so that the earlier pieces do not commit
+    // without the rest.
     const bool may_abort = transaction_ != nullptr && prepares && remote_keys.is_continuation();
     if (may_abort && remote_keys.has_lost_source() && reply.empty()) reply = kNothingDone;
     if (may_abort && !reply.empty()) transaction_->refuse_commit();
@@ -363,7 +368,8 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
       reply = co_await run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
       co_return;
     }
-    // Other clients may use the other keys of the slots. An EXEC keeps them for its later commands.
+    // After the first piece, a lone node narrows its locks from whole slots to the keys, so that
+    // other clients can go on. An EXEC keeps the slots for its later commands.
     if (!remote_keys.is_continuation() && !is_exec_) driver_.keep_keys();
     from = remote_keys.next_part();
   }
@@ -380,8 +386,8 @@ Async<void> LockedCommands::transfer_with_links(size_t index, PendingReplies& re
   co_await run_with_remote_keys(index, replies);
 }
 
-// Runs a command that follows links. The steps that one round returns are sent together as the
-// next.
+// Runs a command that follows links (linked_keys.h). Each pass of the loop sends its steps in
+// parallel, and the steps that they return form the next pass.
 LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
   const bool writes = command.spec->may_write();
   const bool groups_by_key =
@@ -417,7 +423,8 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
   co_return merge_chains(replies, chain_of_part);
 }
 
-// A step would not find a key that a colocation rule has yet to move, and would take it as deleted.
+// Moves the steps' keys to their new slots while the colocation rules change. A step would not find
+// a key that has yet to move, and would take it as deleted.
 Async<runtime::Status> LockedCommands::move_keys_of(const std::vector<LinkStep>& steps,
                                                     uint16_t db) {
   std::vector<object::Key> keys;
@@ -428,8 +435,9 @@ Async<runtime::Status> LockedCommands::move_keys_of(const std::vector<LinkStep>&
   co_return status;
 }
 
-// Each position of a repeated key gets a copy of its own, so without a limit a short command could
-// multiply a large value.
+// Fetches the copies of the remote keys. A key that the command repeats is copied for each
+// position, so the size of those extra copies is limited. A short command could otherwise multiply
+// a large value.
 Async<void> LockedCommands::fetch(const Request& command, RemoteKeys& remote_keys) {
   const std::vector<std::vector<size_t>> groups = remote_positions(command, remote_keys);
   PendingReplies copies(groups.size());
@@ -452,12 +460,13 @@ Async<void> LockedCommands::fetch(const Request& command, RemoteKeys& remote_key
   }
 }
 
-// Runs the requests that the command has left for its remote keys. Returns the command's `reply`
-// if all succeed.
+// Runs the requests by which the command changes its remote keys, such as the removal of RENAME's
+// source. Returns the command's `reply` if all succeed.
 LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
                                                      const RemoteKeys& remote_keys,
                                                      std::string reply) {
-  // The source of a large value must not be removed before its last piece has committed.
+  // These requests are prepared and take effect only at the commit, because the source of a large
+  // value must not be removed before its last piece has committed.
   driver_.set_prepares(true);
   const std::vector<RemoteKeys::Words>& requests = remote_keys.requests();
   PendingReplies done(requests.size());

@@ -30,7 +30,8 @@ std::vector<Parcel> route_changes(ShardEngine& origin, TransactionChanges change
   return parcels;
 }
 
-// A branch without changes is refused if its reads may be stale.
+// Releases the locks of the participants that have only read, and returns their worst outcome. A
+// participant refuses if its reads may be stale.
 Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan& plan) {
   std::vector<StepRequest> steps;
   for (const Parcel& branch : plan.branches) {
@@ -81,9 +82,9 @@ class ChangeDelivery {
     return runtime::when_all(std::move(deliveries));
   }
 
-  // Retries after a pause, with exponential backoff. The changes are routed again, because another
-  // node may lead their slots by then. But a node that has not responded and is still reachable
-  // gets them again, because it may still have the keys locked.
+  // Sends one parcel until it is accepted, with exponential backoff. Before a retry the changes are
+  // routed again, because another node may lead their slots by then. But a node that has not
+  // responded and is still reachable gets them again, because it may still have the keys locked.
   Async<runtime::Status> deliver(Parcel parcel) {
     const uint8_t flags = plan_.locks == Locks::release ? TransactionParticipant::kEndBranch : 0;
     for (;;) {
@@ -136,8 +137,8 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
   if (plan.branches.empty()) co_return StepOutcome::done;
   if (may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
   if (may_abort && plan.branches.size() == 1) {
-    // The only participant with changes decides the outcome. It applies all of them in one turn if
-    // it still has the keys locked and leads their slots, and otherwise applies none.
+    // This is a one-phase commit. The only participant with changes applies all of them atomically
+    // if it still has the keys locked and leads their slots, and otherwise applies none.
     const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
     const Parcel& branch = plan.branches.front();
     StepRequest step{branch.to, commit_step(transaction_id, branch.changes, flags)};

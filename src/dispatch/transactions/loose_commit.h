@@ -1,7 +1,10 @@
-// commit_loosely() applies the changes of a distributed transaction group by group, without terms
-// (docs/internals/distributed-transactions.md, "Loose transactions"). It is for a cluster whose
-// writes are loose, while one of the groups has no majority. If only one participant has changes,
-// it applies all of them or none.
+// commit_loosely() commits a distributed transaction without replicated prepare records
+// (docs/internals/distributed-transactions.md, "Loose transactions"). The transaction coordinator
+// holds the changes, and delivers them to each leader in parallel. If it fails meanwhile, a part of
+// the transaction stays. It is used whenever the cluster has no elections, and also if W is no
+// majority and one of the groups has lost its majority.
+//
+// If only one participant has changes and `may_abort` is true, it applies all of them or none.
 //
 // Thread: the shard of the transaction coordinator.
 #pragma once
@@ -12,15 +15,17 @@
 
 namespace quorate::redis {
 
-// `may_abort` is false after an effect that cannot be undone. The rest then commits in any case.
-// If the commit is refused, the caller ends the branches. If it is uncertain, it may still go on.
+// `may_abort` is false after an effect that cannot be undone. The changes are then delivered even
+// if their slots have new leaders. After `refused` the caller must release the participants' locks.
+// After `uncertain` the delivery may still be going on.
 runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
                                                                bool may_abort);
 
-// This is called once: when all changes are applied, or when a step is refused after five seconds,
-// in which case the delivery continues. `uncertain` means that they may not be on enough nodes yet.
+// This is called once: when all changes are applied, or when a participant still refuses them after
+// five seconds, in which case the delivery continues. `uncertain` means that they may not be on
+// enough nodes yet.
 using ChangesApplied = std::move_only_function<void(bool uncertain)>;
-// Has the present leaders of the slots apply the changes of a committed transaction.
+// Makes the present leaders of the slots apply the changes of a committed transaction.
 void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionChanges changes,
                      ChangesApplied applied);
 

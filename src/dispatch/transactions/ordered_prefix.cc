@@ -12,7 +12,7 @@
 
 namespace quorate::redis {
 
-// The replies of a transaction have a common limit.
+// A reply that is too large counts too, because all replies of a transaction share one size limit.
 bool needs_own_routing(const Request& request, std::string_view reply) {
   return asks_for_retry(code_in_reply(reply)) || lacks_links(request, reply) ||
          (reply.starts_with('-') && reply.substr(1).starts_with(kReplyTooLarge));
@@ -30,9 +30,9 @@ bool may_join_read_prefix(const Request& request) {
          !follows_links(request);
 }
 
-// The first reply was true in the first round, and those with unchanged versions between the two
-// rounds. The new reply for the first changed key was true in the second round. So these replies
-// have moments in the order of their requests.
+// The prefix ends with the first key whose version has changed. The first reply was true in the
+// first round, those with unchanged versions between the two rounds, and the changed key's new
+// reply in the second round. So the reads appear to have run in the order of their requests.
 PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests) {
   std::vector<KeyRead> keys;
   keys.reserve(requests.size());

@@ -3,9 +3,10 @@
 // (docs/internals/distributed-transactions.md, "Large values").
 //
 // A record with storage::RecordRole::spill_owner names a hidden *marker key* and the restored key.
-// It locks the restored key at every replica. The marker key exists from the turn of the first
-// piece to that of the last, and SpillApplier::abandon() removes both keys if it finds it. The
-// record alone could not say so, because an election may bring it back after its erasure.
+// It locks the restored key at every replica. The marker key is written atomically with the first
+// piece and removed with the last, and SpillApplier::abandon() removes both keys if it finds it.
+// The record alone cannot show that the value is partial, because an election may bring an erased
+// record back.
 //
 // Thread: the shard's.
 #pragma once
@@ -17,8 +18,9 @@
 
 namespace quorate::redis {
 
-// Call it in the turn in which `run` has written a piece of the key, or has removed it.
-// REQUIRES: the transaction has locked the key, and the engine has a ShardCluster.
+// Call it right after `run` has written a piece of the key or removed the key, so that both
+// replicate together. REQUIRES: the transaction has locked the key, and the engine has a
+// ShardCluster.
 void track_partial_value(ShardEngine& engine, BatchRun& run, uint64_t transaction_id);
 
 }  // namespace quorate::redis

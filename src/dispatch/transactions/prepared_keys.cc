@@ -72,7 +72,8 @@ PreparedView::PreparedView(ShardEngine& engine, uint64_t transaction_id, uint16_
   }
 }
 
-// An aborted branch has released its keys. The transaction discards whatever it reads then.
+// If this shard has aborted the transaction, `read` sees the committed value. That is harmless,
+// because the transaction then discards what it reads.
 void PreparedView::read(const SlotAndName& key, const std::function<void()>& read) const {
   if (branch_ == nullptr || branch_->ended) return read();
   if (!changed_.contains(key)) {

@@ -1,12 +1,11 @@
 // RecoveredTransactions completes the transactions whose commit records a node finds on its disk.
-// Only releases before 0.14.0 and their data formats wrote such records
+// Only data formats from before release 0.14.0 have such records
 // (docs/internals/distributed-transactions.md, "Commit records of older data").
 //
-// A record has all changes of its transaction, and applying a change twice has the effect of
-// applying it once. A committed record is completed at once. Any other one is a copy of what the
-// transaction coordinator was about to commit. It is dropped if that node has no record, because
-// other commands may have used the keys since. It is completed if that node has one, or does not
-// respond in time.
+// A record has all changes of its transaction, and applying a change is idempotent. A record that
+// is marked as committed is completed at once. Any other one is a copy of what the transaction
+// coordinator was about to commit. It is dropped if that node has no record, because other commands
+// may have used the keys since. It is completed if that node has one, or does not respond in time.
 //
 //   body of a storage::CommitRecord = node id of the transaction coordinator, changes
 //

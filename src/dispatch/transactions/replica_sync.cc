@@ -73,7 +73,8 @@ runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit
   }
 }
 
-// The request may overtake the turn that has the record.
+// It first waits briefly for the record, because the request may arrive before the record has been
+// replicated to this node.
 runtime::Async<CommitVerdict> sync_own_journal(ShardEngine& engine, CommitRequest request) {
   const storage::IntentTable& intents = engine.store().elections().intents();
   const storage::RecordId id{request.deciding_slot, request.commit};

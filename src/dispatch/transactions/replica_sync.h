@@ -1,6 +1,7 @@
-// These functions make the replicas of some groups sync their journals between the phases of a
-// commit (docs/internals/distributed-transactions.md, "Power cuts"). After a power cut each group
-// rolls back by itself, so a phase must be durable before another group acts on it.
+// These functions make the replicas of some groups fsync their journals between the phases of a
+// two-phase commit (docs/internals/distributed-transactions.md, "Power cuts"). After a power cut
+// each group loses its unsynced changes independently, so a phase must be on disk before another
+// group acts on it. A *record* is a transaction's prepare or commit record.
 //
 // Thread: the shard's.
 #pragma once
@@ -15,22 +16,25 @@
 
 namespace quorate::redis {
 
-// Whether commits may need these syncs, and all members can do them.
+// Whether commits need these fsyncs, because the journal is on disk but not synced for every write,
+// and whether all members support them.
 bool may_need_syncs(ShardEngine& engine);
 // Returns the first of the slots in each group.
 std::vector<uint16_t> one_slot_per_group(ShardEngine& engine, std::span<const uint16_t> slots);
 
 enum class SyncedBy : uint8_t {
-  // In each slot, a majority has synced the commit's record there.
+  // For each slot, a majority of its replicas has the transaction's record of that slot on disk.
   majority_with_record,
-  // Every replica that responds has synced what it had. The caller's changes have committed.
+  // Every replica that responds has its journal on disk. The caller's changes must have committed
+  // before.
   all_replicas,
 };
-// It never fails. If the replica that has acknowledged a record is gone, it ends once the others
-// have responded, which include the leader.
+// Waits until the slots' replicas have synced as `wanted` says. It never fails: if too few replicas
+// confirm the record, it ends once all have responded or timed out.
 runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted);
-// The replica's side. The verdict is `done` if the synced journal has the record.
+// Syncs this replica's journal for sync_replicas(). The verdict is `done` if that journal has the
+// record.
 runtime::Async<CommitVerdict> sync_own_journal(ShardEngine& engine, CommitRequest request);
 
 }  // namespace quorate::redis

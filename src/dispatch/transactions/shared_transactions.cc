@@ -20,7 +20,8 @@ using KeyIds = boost::unordered_flat_set<uint64_t>;
 constexpr size_t kPartKeysMax = 128, kPartBytesMax = size_t{32} << 10;
 constexpr size_t kSharedKeysMax = 512;
 constexpr size_t kConsideredPartsMax = 512;
-// Fewer concurrent parts start at once, and so do this many waiting ones.
+// New parts are delayed for batching only while at least kBusyParts run or are expected, and only
+// until kFullParts are waiting.
 constexpr size_t kBusyParts = 4, kFullParts = 64;
 constexpr uint64_t kWaitForEndUs = 10'000, kWaitForClientsUs = 2'000;
 
@@ -34,11 +35,12 @@ bool is_self_contained(const Request& command) {
 }  // namespace
 
 struct SharedTransactions::Part {
-  // What follows when the shared transaction has locked its keys.
+  // What the part does once the shared transaction has tried to lock the keys.
   enum class Next : uint8_t { run, wait, run_alone };
 
-  // Returns the worst state of the keys from which a command must wait, if `used` has those with
-  // blocked clients that earlier parts use. A prefix ends before that command instead.
+  // Returns the worst lock state of the part's keys, which decides whether it can run. A key with
+  // blocked clients counts as locked unless it is in `used`, because an earlier part uses it. A
+  // prefix is instead cut before its first key that is not locked.
   LockState fit(const TransactionCoordinator::LockStates& states, KeyIds& used) {
     LockState worst = LockState::locked;
     for (size_t i = 0; i < keys.size(); ++i) {
@@ -75,8 +77,9 @@ struct SharedTransactions::Shared {
   std::shared_ptr<ReplyBudget> budget;  // It is null unless there is only one part.
 };
 
-// A participant reports the keyspace events of all its commands together, so those of two parts
-// would interleave. Expiry and eviction belong to no command.
+// Nothing is shared while keyspace events for commands are on. A participant reports the events of
+// all its commands together, so those of two parts would interleave. Events of expiry and eviction
+// do not matter, because they belong to no command.
 bool SharedTransactions::may_share(const Request& request) const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   const bool has_events =
@@ -106,8 +109,9 @@ Async<SharedTransactions::Reply> SharedTransactions::run(const Request& request)
   co_return std::string(TransactionCoordinator::reply_after(part.outcome, reply));
 }
 
-// A transaction has one budget for its replies, and one origin for its invalidations. Intents
-// do not wait for the send window, so prefixes may fill only a small share of a replica's queue.
+// All running prefixes together may fill only a sixteenth of a replica's queue, because a
+// transaction's prepare records bypass flow control. A prefix with a reply budget or CLIENT
+// TRACKING runs unshared, because a transaction has only one budget and one Request::origin.
 PrefixReplies SharedTransactions::run_prefix(std::span<const Request> requests,
                                              std::shared_ptr<ReplyBudget> budget) {
   std::vector<object::Key> keys;
@@ -143,7 +147,8 @@ PrefixReplies SharedTransactions::run_prefix(std::span<const Request> requests,
 
 // ---- choosing the parts
 
-// Under load, new parts wait for the running ones, and then for the next requests of their clients.
+// Returns how long to collect further parts. Under load, new parts wait until the running ones have
+// ended, and then briefly for the next requests of those clients.
 uint64_t SharedTransactions::gathering_us() const {
   if (waiting_.size() >= kFullParts) return 0;
   if (running_parts_ >= kBusyParts) return kWaitForEndUs;
@@ -225,7 +230,9 @@ Async<void> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
   end(*shared);
 }
 
-// A blocked client must be served between two parts that use its key, so only the first one runs.
+// Locks the keys, and decides for each part whether it runs, waits or runs alone. Of the parts that
+// use a key with blocked clients only the first runs, because those clients must be served before
+// the next.
 Async<bool> SharedTransactions::lock(Shared& shared) {
   const bool waits_for_locks = shared.parts.front()->is_contended;
   if (!origin_.shard_cluster()->view()->may_discard_writes()) co_return false;
@@ -251,9 +258,9 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
   co_return true;
 }
 
-// An MSET that fails for one key must change none, and the limit on replies applies to each part.
-// In both cases the parts run again alone, and so they do for a request of a pipeline that must be
-// routed by itself.
+// The shared transaction aborts, and each part runs again alone, in three cases: a command such as
+// MSET fails for one key and so must change none, the replies together exceed the limit for one, or
+// a request of a prefix needs_own_routing().
 Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   size_t count = 0;
   for (const Part* const part : shared.running) count += part->commands.size();
@@ -284,7 +291,7 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   for (Part* const part : shared.running) part->outcome = outcome;
 }
 
-// A part is destroyed when its coroutine resumes.
+// Queues the parts that must wait again, and resumes the others, which destroys them.
 void SharedTransactions::end(const Shared& shared) {
   for (const object::Key& key : shared.keys) {
     const auto user = users_.find(key.id());

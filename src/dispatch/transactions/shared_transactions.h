@@ -1,11 +1,12 @@
-// SharedTransactions runs the small distributed transactions that begin together on a shard as one,
-// so that they share their messages, their locks and their commit
+// SharedTransactions is a form of group commit. It runs the small distributed transactions that
+// begin together on a shard as one, so that they share their messages, their locks and their commit
 // (docs/internals/distributed-transactions.md, "Shared transactions").
 //
 // A client's transaction is a *part* of the shared one. The parts run one after the other, in the
 // order of their arrival. A part whose keys cannot be locked at once is left out, so that it delays
-// no other. Such parts then wait for their locks together, and run alone if that fails too. The
-// requests of a pipeline are a part too, which ends before the first such key instead.
+// no other. Such parts then wait for their locks together, and run alone if that fails too.
+// Consecutive requests of a pipeline can be a part too, a *prefix*. It is not left out, but ends
+// before the first key that cannot be locked.
 //
 // Thread: the origin shard's.
 #pragma once
@@ -29,8 +30,9 @@ class SharedTransactions {
 
   explicit SharedTransactions(ShardEngine& origin) : origin_(origin) {}
 
-  // Returns nothing if the request has had no effect, and must run as a transaction of its own.
-  // REQUIRES: the request stays valid until then, and ShardEngine::coroutines() owns the caller.
+  // Returns the reply, or nothing if the request has had no effect and must run as a transaction of
+  // its own. REQUIRES: the request stays valid until the coroutine ends, and
+  // ShardEngine::coroutines() owns the caller.
   runtime::Async<Reply> run(const Request& request);
   // See commit_prefix().
   PrefixReplies run_prefix(std::span<const Request> requests, std::shared_ptr<ReplyBudget> budget);

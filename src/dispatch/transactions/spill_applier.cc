@@ -47,7 +47,8 @@ object::Key SpillApplier::key_of(uint16_t slot, uint16_t db, std::string_view na
   return object::Key::in_slot(slot, name, db, engine_.hash_seed());
 }
 
-// A node that has become a lone one holds no elections.
+// This node must lead the slot, unless there are no elections, as on a node that has become a lone
+// one.
 bool SpillApplier::may_change(uint16_t slot) const {
   return engine_.store().write_refusal().empty() &&
          (terms().term_of(slot) || !engine_.shard_cluster()->view()->has_elections());
@@ -138,8 +139,8 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
   return !is_last;
 }
 
-// It blocks, so that the clients of a lone node cannot come first. The restore of a lone node has
-// no branch, so only the lock shows that it goes on.
+// The keys are loaded synchronously, so that no client of a lone node sees the partial value first.
+// A locked key is left alone, because on a lone node only the lock shows that its restore goes on.
 bool SpillApplier::remove_partial_value(const object::Key& marker, const object::Key& key) {
   storage::ShardStore& store = engine_.store();
   if (engine_.scheduler().lock_table().kept(key) || !store.load_blocking(marker)) return false;

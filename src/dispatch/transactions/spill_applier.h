@@ -1,9 +1,10 @@
-// SpillApplier gives keys the large values that committed transactions have left in spill keys
-// (value_spill.h), and removes the spill keys of transactions that have not committed.
+// SpillApplier moves a large value from its hidden *spill key* (value_spill.h) to the target key
+// once its transaction has committed. It also removes the spill keys of transactions that have not.
 //
-// It removes the key, and adds one piece in each turn. The turn of the last piece also removes the
-// spill key. So a successor that finds the spill key starts again from the first piece, and one
-// that does not knows that the value is whole. The intent locks the key at every replica meanwhile.
+// It removes the target's old value, and then adds and commits one piece at a time. The spill key
+// is removed atomically with the last piece. So a new leader that finds the spill key starts again
+// from the first piece, and one that does not knows that the value is whole. Meanwhile the
+// transaction's intent (prepare record) locks the target at every replica.
 //
 // Thread: the shard's.
 #pragma once
@@ -30,13 +31,13 @@ class SpillApplier {
   // Returns the ids of the commit's spill intents in these slots.
   std::vector<storage::RecordId> intents_of(const storage::CommitId& commit,
                                             const std::vector<uint16_t>& slots) const;
-  // Works for about a second. The verdict is `advancing` if pieces remain, and `done` if the value
-  // is whole and its records are erased. REQUIRES: the transaction has committed, and no other call
-  // for it is running.
+  // Adds pieces to the target for about a second. The verdict is `advancing` if pieces remain, and
+  // `done` if the value is whole and its records are erased. REQUIRES: the transaction has
+  // committed, and no other call for it is running.
   runtime::Async<CommitVerdict> apply(storage::RecordId intent);
-  // Removes the spill key, and erases the record once this replica has that removal. The same goes
-  // for a marker key and its partial value (partial_value.h).
-  // REQUIRES: the transaction has neither a branch here nor an intent for the value.
+  // Removes the spill key that the record `owner` names, and erases the record once the key is gone
+  // on this replica. It does the same for a marker key and its partial value (partial_value.h).
+  // REQUIRES: the transaction no longer runs on this shard, and has no intent for the value.
   runtime::Async<void> abandon(storage::RecordId owner);
 
  private:
@@ -45,7 +46,8 @@ class SpillApplier {
     uint16_t db = 0;
     std::string spill, target;
   };
-  // An election may discard applied pieces, so their number holds only within its term.
+  // How many pieces were applied. The count is valid only in its term, because an election may
+  // discard applied pieces.
   struct Progress {
     std::optional<coordinator::TermId> term;
     uint64_t pieces = 0;
@@ -58,7 +60,7 @@ class SpillApplier {
   runtime::Async<bool> load(object::Key key);
   runtime::Async<CommitVerdict> add_pieces(storage::RecordId intent, object::Key spill,
                                            object::Key target);
-  // Returns false if that must be tried again later.
+  // Removes the key if its marker exists. Returns false if the caller must try again later.
   bool remove_partial_value(const object::Key& marker, const object::Key& key);
   // Returns whether pieces remain.
   bool add_piece(uint64_t number, const object::Key& spill, const object::Key& target);

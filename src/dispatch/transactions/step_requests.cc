@@ -82,8 +82,8 @@ void send_step(ShardEngine& origin, StepRequest request) {
 
 runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request) {
   const runtime::Channel<StepResponse> response;
-  // The participant may have failed while the transaction waited for another one. A request is only
-  // abandoned at the moment of that failure, so a later one would wait for its timeout.
+  // A request to a node that is already unreachable fails at once. Calls are cancelled only at the
+  // moment when a node is found to have failed, so a later one would wait for its whole timeout.
   if (request.to.node && !origin.shard_cluster()->seems_reachable(*request.to.node)) {
     origin.loop().post([respond = response.sender()]() mutable {
       respond(decode_step_response(std::unexpected(cluster::CallFailure::not_sent)));

@@ -33,10 +33,12 @@ runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
                                                      std::vector<StepRequest> requests);
 // Returns the shard and the node that lead the slot now.
 Destination leader_of_slot(ShardEngine& origin, uint16_t slot);
-// Encodes the beginning of a step, to which commands or changes may be appended.
+// Encodes the header of a step, which is one request to a participant. Commands or changes may be
+// appended.
 std::string step_header(uint64_t transaction_id, uint8_t flags,
                         std::span<const object::Key> keys = {});
-// These encode the step that ends a branch, and the one that applies prepared changes.
+// These encode the request that releases a participant's locks, and the one that applies prepared
+// changes.
 std::string end_step(uint64_t transaction_id);
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags);
 

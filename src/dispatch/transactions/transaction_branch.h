@@ -31,12 +31,13 @@ struct TransactionBranch {
         prepared(engine.store(), engine.scheduler().keys().actors()) {}
 
   bool has_locked(const object::Key& key) const { return keys.contains(key.id()); }
-  // Returns the changes that were prepared since the last call, as the transaction coordinator
-  // needs them.
+  // Returns the changes that were prepared since the last call, for the transaction coordinator.
+  // With intents it needs only their slots.
   std::vector<coordinator::SlotChanges> take_new_changes() {
     return protocol == Protocol::loose ? prepared.take_new() : prepared.take_new_slots();
   }
-  // Binds the locks of the slot to the term that this node serves. Returns false if there is none.
+  // Records this node's current term for the slot, because the branch's locks are valid only in
+  // that term. Returns false if this node is not the slot's leader.
   bool join_term(const coordinator::Terms& served, uint16_t slot) {
     if (protocol == Protocol::loose) return true;
     const std::optional<coordinator::TermId> term = served.term_of(slot);

@@ -100,7 +100,7 @@ StepRequest TransactionCoordinator::step(size_t participant, uint8_t flags,
   return request;
 }
 
-// This is a single write, which needs no intent and no record.
+// The transaction is a single write at one leader, so it needs no two-phase commit.
 Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const Request& request) {
   QUORATE_ASSERT(state_ == State::idle && participants_.size() == 1);
   state_ = State::ended;
@@ -200,7 +200,8 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
   }
 }
 
-// A script that takes the script lock may use any slot.
+// A transaction is loose if there are no elections, or if W is no majority and one of its groups
+// has lost its majority. With the script lock it may use any slot, so all groups count.
 bool TransactionCoordinator::must_be_loose() const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   if (!view.has_elections()) return true;
@@ -227,8 +228,9 @@ void TransactionCoordinator::begin_attempt() {
   renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
 }
 
-// The commands are not sent with the lock requests. A conflict would then abort branches that are
-// prepared, and each of those leaves a gap in a slot clock and has published its keyspace events.
+// The commands are not sent along with the lock requests, although that would save a round trip. A
+// conflict would then abort changes that are already prepared, and their unused dots would leave
+// gaps in the slots' version vectors.
 Async<bool> TransactionCoordinator::lock_in_parallel() {
   constexpr uint8_t kFlags = TransactionParticipant::kPrepare | TransactionParticipant::kNoWait;
   std::vector<StepRequest> steps;
@@ -267,8 +269,9 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
   co_return runtime::Status();
 }
 
-// These locks do not follow the lock order. The holder of the script lock is never the victim of a
-// deadlock, so it keeps waiting: it may have committed a round already.
+// These locks do not follow the lock order, so they can deadlock. An ordinary transaction then
+// fails after a timeout. The holder of the script lock keeps retrying instead, because it may
+// already have committed some of its changes (commit_round()).
 Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object::Key> keys) {
   using Flags = TransactionParticipant;
   QUORATE_ASSERT(state_ == State::running);
@@ -302,7 +305,8 @@ void TransactionCoordinator::renew_locks() {
   }
 }
 
-// The responses cannot change the outcome, and one of the nodes may be unreachable.
+// It does not wait for the responses, because they cannot change the outcome and one of the nodes
+// may be unreachable.
 void TransactionCoordinator::release_branches() {
   renewal_ = nullptr;
   for (Participant& participant : participants_) {
@@ -491,7 +495,9 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
       if (!has_copies) note(Effects::unknown);
     }
   }
-  // The delivery of an uncertain loose commit goes on and needs the locks.
+  // The branches are released here only after an abort, or after an uncertain commit with intents.
+  // A successful commit has released them, and an uncertain loose one still needs the locks for its
+  // delivery.
   const bool is_over = outcome == Outcome::refused || (outcome == Outcome::uncertain && !is_loose_);
   if (locks == Locks::release && !is_over) {
     for (Participant& participant : participants_) participant.contacted = false;

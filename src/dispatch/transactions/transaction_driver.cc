@@ -52,7 +52,8 @@ Async<runtime::Status> TransactionDriver::lock_slots(const Options& options) {
     co_return runtime::fail(error.errno_value == EROFS ? misconf_text(error.message)
                                                        : load_error_text(error));
   }
-  // A script must not run within the call in which another transaction releases the slots.
+  // Yield after a wait, so that a script does not run within the call in which another transaction
+  // releases the slots.
   if (options.any_keys && has_waited) {
     co_await runtime::yield(origin_.loop());
   }
@@ -81,7 +82,8 @@ bool TransactionDriver::has_one_target(const Request& request) const {
   });
 }
 
-// On a lone node the targets are the shards. In a cluster all runs belong to the origin.
+// Returns the shard that owns the target's BatchRun. On a lone node that is the target itself, and
+// in a cluster it is always the origin.
 ShardHandle TransactionDriver::shard_of_target(size_t target) const {
   return origin_.engine(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
 }
@@ -151,7 +153,7 @@ void TransactionDriver::run_on_shard(ShardHandle shard, Batch batch) {
   shard.run_or_post(std::move(work));
 }
 
-// The last reply may end the transaction, so this coroutine does not belong to the object.
+// This coroutine is static, because the last reply may end the transaction and destroy the driver.
 Async<void> TransactionDriver::run_at_participant(
     std::shared_ptr<TransactionCoordinator> transaction, size_t participant, Batch batch) {
   co_await transaction->run(participant, batch.run, batch.remote_keys);

@@ -143,8 +143,9 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   engine_.clients().check_drained();
 }
 
-// Ends a branch whose transaction coordinator is gone. That node can no longer remove a key that it
-// has restored in part, and a loose branch has no record for it, so the participant does.
+// Ends a branch without a request from its transaction coordinator. If the branch has restored only
+// some pieces of a key, this removes the key. The transaction coordinator no longer can, and a
+// loose branch has no record from which recovery could.
 void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   const auto at = branches_.find(transaction_id);
   if (at == branches_.end()) return;
@@ -215,10 +216,10 @@ object::SlotSet TransactionParticipant::before_handover() {
   return withheld;
 }
 
-// Ends the read-only branches with a slot that another node leads now. Their reads are no longer
-// valid, and they could deadlock: the new leader's changes would wait here for the keys, while the
-// transaction waits for that node. A branch with prepared changes stays, because its transaction
-// may have committed, unless intents have those changes.
+// Ends each branch whose term has ended, and each read-only branch with a slot that another node
+// leads now. The reads of the latter are no longer valid, and it could deadlock: the new leader's
+// changes would wait here for the keys, while the transaction waits for that node. A loose branch
+// with prepared changes stays, because its transaction may have committed.
 void TransactionParticipant::end_branches_of_moved_slots() {
   std::vector<uint64_t> moved;
   for (const auto& [transaction_id, branch] : branches_) {
@@ -230,8 +231,9 @@ void TransactionParticipant::end_branches_of_moved_slots() {
   for (const uint64_t transaction_id : moved) end_abandoned_branch(transaction_id);
 }
 
-// A healthy node that sends nothing at all is busy with a long command, perhaps of this
-// transaction.
+// A branch is abandoned if its transaction coordinator is unreachable, or has sent no step for
+// kLockLeaseUs. A reachable node that sends nothing at all gets much longer, because it is busy
+// with a long command, perhaps of this transaction.
 bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   if (!cluster.seems_reachable(branch.from)) return true;
@@ -240,8 +242,8 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
   return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
 }
 
-// A branch whose transaction coordinator is gone has no effect unless it has committed, in which
-// case its intents outlast the branch (IntentRecovery).
+// It is safe to end a branch whose transaction coordinator is gone. If the transaction has
+// committed, its intents outlast the branch (IntentRecovery), and otherwise it has no effect.
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   recovered_->complete();

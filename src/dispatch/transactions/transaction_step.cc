@@ -48,8 +48,9 @@ std::unexpected<runtime::Error> locked_by_others() {
 
 using runtime::Async;
 
-// Handles one step, from its arrival to its response. A step that waits for locks may be refused
-// early, by its timeout or by another step. It then still takes what it was waiting for, and ends.
+// Handles one step, from its arrival to its response. A step that waits for a lock may be refused
+// meanwhile, by its timeout or by another step. The wait cannot be cancelled, so the coroutine ends
+// only when the lock is granted.
 class TransactionStep {
   using Participant = TransactionParticipant;
   using Branch = TransactionBranch;
@@ -129,8 +130,9 @@ class TransactionStep {
     return has(Participant::kCommit) ? commit() : lock_and_run();
   }
 
-  // The keys need no lease and no quorum read, because the transaction commits a turn in each of
-  // their terms before it replies.
+  // Locks the keys that are free, and reports the state of each. It needs no lease and no quorum
+  // read, because before the transaction replies it commits in each key's term, which proves that
+  // this node was still the leader.
   Async<runtime::Status> lock_free_keys() {
     if (!open_branch() || branch_->locking) co_return locks_lost();
     const std::vector<object::Key> keys = std::exchange(keys_, {});
@@ -240,8 +242,8 @@ class TransactionStep {
     }
     if (is_over()) co_return false;
 
-    // The keys are admitted before they are locked, because changes that are on their way to a key
-    // may need its lock.
+    // The keys pass Admission before they are locked. Admission may wait for changes from other
+    // replicas, and applying those may need the key's lock.
     const runtime::Channel<runtime::Status> key_is_ready;
     for (unadmitted_ = admit_keys(key_is_ready.sender()); unadmitted_ > 0; --unadmitted_) {
       const runtime::Status status = co_await key_is_ready;
@@ -295,11 +297,12 @@ class TransactionStep {
     for (const object::Key& key : keys_to_lock_) participant_.no_wait_steps_.erase(key.id());
   }
 
-  // Returns how often `admitted` is called. Each key is admitted separately, because there may
-  // never be a moment at which all are free.
+  // Starts the admission of the keys that cannot pass at once, and returns their number. `admitted`
+  // is called once for each. They are admitted separately, because there may never be a moment at
+  // which all are free.
   size_t admit_keys(const runtime::Channel<runtime::Status>::Sender& admitted) {
-    // An MSET in one step is a blind write. It needs no quorum read, and its replication proves
-    // that the term was still the latest.
+    // An MSET that is the whole transaction reads nothing, so it needs no quorum read. Its
+    // replication proves that the term was still the latest.
     const bool blind = !has(Participant::kPrepare) && has(Participant::kEndBranch) &&
                        run_->size() == 1 && run_->request(0).spec->code == CommandCode::mset;
     admission().on_requests_arrived();
@@ -334,7 +337,8 @@ class TransactionStep {
     }
     participant_.lock(*branch_, keys);
   }
-  // Returns how often `loaded` is called.
+  // Starts to load the keys that are on disk, and returns their number. `loaded` is called once for
+  // each.
   size_t load_keys(const runtime::Channel<runtime::Status>::Sender& loaded) {
     size_t count = 0;
     for (const object::Key& key : keys_) {
@@ -358,8 +362,9 @@ class TransactionStep {
 
   runtime::Status run_commands() {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-    // A branch without changes must still lead its slots when it ends, or its reads may be stale.
-    // For a branch with changes, their replication proves that.
+    // This node must lead the branch's slots if the step uses keys. It must also when a branch
+    // without applied changes ends, because its reads may otherwise be stale. If the branch has
+    // applied changes, their replication proves the leadership.
     const bool must_lead =
         !keys_.empty() || (has(Participant::kEndBranch) && !branch_->has_unprepared_changes);
     if (must_lead &&
@@ -367,8 +372,9 @@ class TransactionStep {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
       return leader_changed();
     }
-    // The previous holder of a lock may have left an intent behind. A lock request may be repeated
-    // after this refusal, and then has its locks already.
+    // A key counts as locked while another transaction has an intent (prepare record) on it. A step
+    // without commands checks all its keys, because it may repeat a lock request that was refused
+    // here and has kept its locks.
     const auto has_intent = [this](const object::Key& key) { return admission().has_intent(key); };
     if (std::ranges::any_of(run_->size() == 0 ? keys_ : keys_to_lock_, has_intent)) {
       return locked_by_others();
@@ -396,7 +402,8 @@ class TransactionStep {
     return {};
   }
 
-  // Returns false if the disk has no room for a piece.
+  // Runs the commands without making their changes visible. Returns false if the disk has no room
+  // for a piece of a large value.
   bool prepare_commands() {
     coordinator::PreparedChanges& prepared = branch_->prepared;
     const bool adds_part = remote_keys_ != nullptr && remote_keys_->is_continuation();
@@ -414,8 +421,9 @@ class TransactionStep {
     return true;
   }
 
-  // No later command reads the key, so the command has left this part alone. It goes straight to
-  // the spill key, because a list that is larger than memory must not collect here.
+  // Adds a piece of a large value that no later command of the transaction reads, and that the
+  // command has therefore not applied. It goes straight to the hidden spill key (value_spill.h), so
+  // that a list which is larger than memory does not accumulate in the branch.
   bool add_part(const object::Key& key) {
     const std::string_view listed = remote_keys_->part();
     const uint64_t expiry_ms =
@@ -448,8 +456,9 @@ class TransactionStep {
     return !branch_->has_lost_term(terms) && std::ranges::all_of(keys_, joins);
   }
 
-  // Only one piece of a large value is in flight to the replicas at a time, because the writes of
-  // other clients queue behind it. Replicas merely store the pieces of a spill key, which is quick.
+  // The response to a piece of a large value waits for the replicas, so that only one piece is in
+  // flight; the writes of other clients queue behind it. A prepared piece does not wait for its
+  // commit, because replicas merely store it, which is quick.
   Async<void> await_journal_or_replicas() {
     const bool is_piece =
         restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more());
@@ -470,8 +479,9 @@ class TransactionStep {
 
   // ---- committing a loose transaction
 
-  // Applies prepared changes: at once if the keys are still locked and led here, and otherwise
-  // after admission, like any other write. A one-phase commit is refused in that case.
+  // Applies prepared changes. That happens at once if their keys are still locked and this node
+  // still leads them. Otherwise a one-phase commit is refused, and any other passes Admission
+  // first, like an ordinary write.
   Async<runtime::Status> commit() {
     branch_ = participant_.find_branch(transaction_id_);
     runtime::Status status = co_await applier_->decode();
@@ -483,8 +493,9 @@ class TransactionStep {
     };
     const bool has_locks = is_active && std::ranges::all_of(applier_->keys(), is_locked);
     if (!has_locks || !admission().rely_on(applier_->slots())) {
-      // Other commands get the locked keys before the changes are admitted, and must see them.
-      // After a failover the step also has the changes of keys that the failed node had locked.
+      // The changes of the locked keys are applied locally before the locks are released, because
+      // other commands get those keys first and must see the changes. After a failover the step may
+      // also have changes of keys that this branch has not locked.
       if (is_active && !has(Participant::kOnePhase)) applier_->apply_as_replica(is_locked);
       if (is_active) participant_.end(transaction_id_);
       if (has(Participant::kOnePhase)) co_return leader_changed();
@@ -495,7 +506,8 @@ class TransactionStep {
     }
 
     const uint64_t begin = engine_.store().journal().end_position();
-    // Other groups may have applied their parts, so no election may discard these changes.
+    // Unless this is the only participant, the changes are marked so that no election discards
+    // them, because other groups may already have applied their parts.
     const auto treatment = has(Participant::kOnePhase) ? Treatment::by_quorum : Treatment::loose;
     status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin, treatment);
     if (!status) co_return runtime::fail("ERR " + status.error().message);

@@ -1,5 +1,6 @@
-// handle_step() runs one step of a distributed transaction on a participant
-// (transaction_participant.h). Thread: the shard's.
+// handle_step() runs one *step*, which is a request of a transaction coordinator, on a participant.
+// transaction_participant.h describes steps, and the *branch* that holds a transaction's state
+// between them. Thread: the shard's.
 #pragma once
 
 #include <cstdint>

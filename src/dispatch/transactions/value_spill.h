@@ -27,15 +27,16 @@ class ValueSpill {
   bool is_complete() const { return is_complete_; }
   bool is_drained() const { return pieces_ != 0 && !is_complete_ && next_.empty(); }
 
-  // The other methods REQUIRE that this node serves a term for the slot, and has the key locked.
-  // This one writes the next piece of the key's prepared value. It fails if the disk is full.
+  // Writes the next piece of the key's prepared value, and fails if the disk is full. REQUIRES,
+  // also for the methods below: this node leads the slot, and has the key locked.
   [[nodiscard]] bool write_piece(coordinator::PreparedChanges& prepared);
-  // Writes all that the key has got so far, and empties it for the elements that follow.
+  // Writes the whole prepared value so far, and empties the prepared key to free its memory.
   // REQUIRES: no later command of the transaction reads the key.
   [[nodiscard]] bool drain(coordinator::PreparedChanges& prepared);
-  // Writes elements that the key has not got as the next piece. REQUIRES: is_drained().
+  // Writes further elements straight to the spill key, as its next piece. REQUIRES: is_drained().
   [[nodiscard]] bool write_elements(std::string_view listed, uint64_t expiry_ms);
-  // Writes the intent. It fails if a flush has removed the spill key, or is about to.
+  // Writes the prepare record that names the spill key and its target. It fails if a flush has
+  // removed the spill key, or is about to.
   [[nodiscard]] bool write_intent(uint16_t deciding_slot);
 
   // Returns the id of the spill key's element with this number.

@@ -36,7 +36,8 @@ using ReadOutcome = ReadResult::Outcome;
 using runtime::Async;
 using ReadCertainty = coordinator::Admission::Certainty;
 
-// Larger replies are left to a transaction, which applies the limits on replies and reads once.
+// Larger replies are left to a locking transaction, which enforces the limits on replies and reads
+// each key only once.
 constexpr size_t kVersionedReplyBytesMax = size_t{4} << 20;
 constexpr size_t kVersionedQueueBytesMax = size_t{32} << 20;
 constexpr uint64_t kVersionedReadTimeoutUs = 5'000'000;
@@ -57,8 +58,8 @@ bool is_readable_now(ShardEngine& engine, const object::Key& key) {
          engine.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
 }
 
-// The version of a missing key is a digest of its slot clock, because a key that was created and
-// removed again may have left no other trace.
+// The version of a missing key is a digest of its slot's version vector, because a key that was
+// created and removed again may have left no other trace.
 uint64_t current_version(ShardEngine& engine, const object::Key& key) {
   coordinator::KeySpace& space = engine.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
@@ -94,7 +95,8 @@ class LocalReads {
     if (!is_snapshot) result_.add({ReadOutcome::read});
     for (Async<void>& admission : admissions) co_await admission;
 
-    // A key that had to be admitted may have writes that have not committed.
+    // If a key had to wait for admission, its value may be uncommitted, so the replies wait for the
+    // commit.
     const bool awaits_commit = !admissions.empty();
     if (result_.has_replies() && (awaits_commit || engine_.scheduler().syncs_always())) {
       const uint64_t end = engine_.store().journal().end_position();
@@ -109,9 +111,10 @@ class LocalReads {
  private:
   using Need = coordinator::Admission::Need;
 
-  // A new leader finds the intents of committed transactions only through its
-  // election, so a slot that is not settled is admitted as for a write. That is not
-  // needed without a write quorum, because then no transaction can commit either.
+  // If this node is a new leader that may still lack acknowledged changes (the slot is not
+  // *settled*), the read is admitted like a write, which waits for the election. Only the election
+  // tells it about committed transactions that are not applied yet. Without a write quorum that is
+  // skipped, because then no transaction can commit either.
   Async<void> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
@@ -264,7 +267,8 @@ Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> nod
   }
   if (!engine.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
-  // Only a failure arrives before the coroutine waits, so the view of a response is never queued.
+  // The response is a view that is valid only during the callback. That is safe, because only a
+  // failure can arrive before the coroutine waits, so the channel never queues a view.
   const runtime::Channel<cluster::PeerCalls::Response> responded;
   engine.shard_cluster()->calls().call(
       *node, cluster::PeerService::versioned_read, encode_read_request(reads),

@@ -44,7 +44,7 @@ struct VersionedReads {
 };
 
 struct ReadResult {
-  // When results are combined, the outcome that is listed last wins.
+  // When results are combined, the outcome that comes later in this enum wins.
   enum class Outcome : uint8_t {
     snapshot,     // all keys were read in one turn of one shard
     read,         // they were read at different times

@@ -63,8 +63,8 @@ Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
     connection.run_here(malformed);
     return Dispatch::go_on;
   }
-  // A pop may wait only once the earlier requests have their replies, because pushed messages are
-  // sent at once while it waits.
+  // A pop that may wait starts only once all earlier requests have their replies. While it waits,
+  // push messages are sent at once, and they must not overtake those replies.
   const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
   if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
     return parts.router.run_in_cluster(request);
@@ -156,8 +156,9 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
   co_return std::move(reply_).value_or("");
 }
 
-// The waits are ended twice, because one at another node may expire during the move, and is then
-// registered again for the old slot.
+// Waits until the keys are in their new slots, and marks them all to be tried again. The waits are
+// ended both before and after the move, because a wait at another node may expire meanwhile, and is
+// then registered again for the old slot.
 runtime::Async<void> BlockingPop::follow_moving_keys() {
   state_ = State::trying;
   is_leaving_keys_ = false;
@@ -172,8 +173,9 @@ runtime::Async<void> BlockingPop::follow_moving_keys() {
   parks_ = may_wait_ && can_park();
 }
 
-// XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
-// after the last possible ID has the same errors, and delivers nothing. Returns the first error.
+// Checks the consumer groups of all streams and returns the first error, because XREADGROUP must
+// fail before it delivers any entry. The check reads the consumer's history after the highest
+// possible ID, which has the same errors and delivers nothing.
 runtime::Async<std::string> BlockingPop::check_groups() {
   constexpr std::string_view kAfterAll = "18446744073709551615-18446744073709551614";
   const runtime::Channel<std::vector<std::string>> replied;
@@ -187,8 +189,8 @@ runtime::Async<std::string> BlockingPop::check_groups() {
   co_return std::string();
 }
 
-// Tries the first due key, or all at once if that cannot pop twice. Returns an empty string if they
-// have nothing.
+// Tries the first key that is marked as due, or all of them at once if at most one can give an
+// element. Returns an empty string if they have nothing.
 runtime::Async<std::string> BlockingPop::try_due_keys() {
   const bool is_whole = can_try_all_at_once();
   KeyIndexList keys;
@@ -235,7 +237,8 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
 
 // ---- waiting at the leader
 
-// Without a majority quorum a retried pop cannot be deduplicated, so it may not wait at the leader.
+// A pop may be parked only if all keys have one owner and use the cluster's quorums. With a sloppy
+// quorum or one that the client has chosen, a retried pop could not be deduplicated.
 bool BlockingPop::can_park() const {
   const Destination at = owner_of(0);
   const auto is_there = [&](const object::Key& key) {
@@ -369,7 +372,8 @@ void BlockingPop::end_waits() {
 
 bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
 
-// A push from before a CLIENT PAUSE may wake the pop during it.
+// Whether a waiting pop must not take an element now. A write that began before a CLIENT PAUSE can
+// fill the key during the pause.
 bool BlockingPop::is_paused() const {
   return has_waited_ && spec().may_write() && parts_.pause.is_by_command();
 }
@@ -407,7 +411,8 @@ void BlockingPop::on_filled(size_t i) {
   wake();
 }
 
-// BLMPOP, BZMPOP and BLMOVEM may take many elements.
+// Tells KeyWaits that this pop will take its element later, or that it may take many, as BLMPOP,
+// BZMPOP and BLMOVEM do.
 KeyWaits::WakeResult BlockingPop::deferred_result() const {
   const bool many =
       spec().code == CommandCode::blmovem || spec().keys[0].find == KeySpec::Find::keynum;

@@ -2,18 +2,18 @@
 // for one: BLPOP, LMPOP, BZPOPMIN, BLMOVE, XREAD and their relatives.
 //
 // The command's handler replies null if the key has nothing. Then the next key is tried. When all
-// have been tried, a blocking command is parked at the owner of its keys (pop_parking.h). If they
-// have several owners, or are on this shard of a lone node, it registers a wait for each key, and
-// tries a key again when it is filled. Only one key is tried at a time, so that two never both give
-// an element. In a cluster the first attempt covers all keys if they have the same leader.
+// have been tried, a blocking command is *parked*: it is sent to the shard that owns its keys,
+// which runs it when one is filled (pop_parking.h). If the keys have several owners, or are on this
+// shard of a lone node, the pop instead registers a wait for each key, and tries a key again when
+// it is filled. Only one key is tried at a time, so that two never both give an element. In a
+// cluster the first attempt covers all keys if they have the same leader.
 //
 // Reading does not empty a stream, so all streams are tried together, or one after the other if
 // they share MAXCOUNT or MAXSIZE. The wait for a stream is registered before the stream is read.
 // For the id `$`, the id of the last entry is fetched first.
 //
-// The pop keeps its connection alive until it ends or is dropped. The methods through which the
-// session informs it may end it, which destroys the object.
-// Thread: the connection's shard.
+// The pop keeps its connection alive until it ends or is dropped. Any method that reports an event
+// to the pop may end it, which destroys the object. Thread: the connection's shard.
 #pragma once
 
 #include <cstddef>
@@ -64,12 +64,13 @@ class BlockingPop {
   void end_pause() {
     if (state_ == State::waiting) wake();
   }
-  // Moves the waits on this node to the current owners of the keys. Other nodes end a wait by
-  // themselves when they lose the key.
+  // Registers the waits on this node again if their keys have a new owner. Another node ends its
+  // waits by itself when it stops leading the key.
   void reroute();
   // Applies SWAPDB: the names now mean other keys, so all are tried again.
   void swap_databases(const DatabaseMove& move);
-  // Ends the waits in the old slots if a colocation rule moves a key, and goes on in the new ones.
+  // If a colocation rule moves one of the keys to another slot, the pop stops waiting in the old
+  // slots and continues in the new ones.
   void leave_moving_keys();
   bool is_leaving_keys() const { return is_leaving_keys_; }
   // Fails the command if its user may no longer run it.

@@ -58,8 +58,9 @@ ParkedPops::PopRef ParkedPops::decode(std::string_view fields) {
   return pop;
 }
 
-// For a command that has not run, the response also names the last committed turn. The command can
-// only run in a later one, which bounds the search for its receipt.
+// Returns the response to `park` and `renew`. If the command has not run, the response also has the
+// number of the last committed turn. The command can only run in a later turn, so the sender need
+// not search earlier ones for its receipt.
 std::string ParkedPops::status_of(const Pop& pop) const {
   const bool is_idle = pop.run == nullptr && pop.status != PopStatus::replied;
   const bool waits = pop.status == PopStatus::waiting;
@@ -172,7 +173,8 @@ bool ParkedPops::may_run_now(const Request& request) const {
           engine_.scheduler().ready(request.keys));
 }
 
-// The receipt has the reply of the pop, and then that of its put-back.
+// Runs the pop, or the command that puts its elements back. Both record their replies in the same
+// receipt, the pop's first.
 std::shared_ptr<BatchRun> ParkedPops::start(const PopRef& pop, const Request& request,
                                             RunEnded ended) {
   auto run = std::make_shared<BatchRun>(engine_);
@@ -219,16 +221,17 @@ void ParkedPops::on_attempt_ended(const PopRef& pop, const BatchRun& run) {
   const Request& request = pop->parts.request(pop->part);
   if (is_error(reply)) engine_.key_waits().wake(request.keys[0]);
   if (run.is_uncertain(BatchRun::kSoleBatch)) return stop_waiting(*pop, PopStatus::unknown);
-  // The sender repeats a command that has failed, as an ordinary request with its retries. A move
-  // to a key of another type is not repeated, because the next waiter may take the element first.
+  // After an error the command is released, and its sender repeats it as an ordinary request, which
+  // is retried. The exception is WRONGTYPE for a move such as BLMOVE. That error is final, because
+  // the next waiter could take the element before the command is repeated.
   const bool is_final = request.keys.size() > 1 && code_in_reply(reply) == ErrorCode::wrong_type;
   if (is_error(reply) && !is_final) return stop_waiting(*pop, PopStatus::released);
   pop->reply = reply;
   stop_waiting(*pop, PopStatus::replied);
 }
 
-// The put-back is refused if the sender has asked for the receipt, because the client then gets the
-// elements from that receipt.
+// If the put-back was refused, the pop's reply stands. That happens when the sender has already
+// asked for the receipt, from which the client then gets the elements.
 void ParkedPops::on_put_back(const PopRef& pop, const BatchRun& run) {
   if (run.is_uncertain(BatchRun::kSoleBatch)) {
     stop_waiting(*pop, PopStatus::unknown);

@@ -1,8 +1,10 @@
 // ParkedPops keeps the blocking commands of other shards and nodes at the shard that leads their
 // keys (docs/internals/connections.md, "Blocked clients"). PopParking is the other side.
 //
-// A parked command runs right after the command that fills its key, in the same turn. Its sender
-// gets a notice, and collects the reply. Elements that are not collected are put back.
+// A parked command runs right after the command that fills its key, in the same turn (pass of the
+// event loop). Its sender gets a notice, and collects the reply. Elements that are not collected
+// are put back. The reply is also replicated as a *receipt*, which the sender can fetch after a
+// failover (coordinator/election/receipts.h).
 //
 //   request  = kind u8, ID varint, and for `park` a ReceiptId, since varint, one request per key
 //   response = status u8, and then a turn if it is `waiting`, or the reply if it is `replied`
@@ -30,7 +32,7 @@ enum class PopRequest : uint8_t {
   renew,
   collect,  // Ends the wait, and asks for its result.
   abandon,  // Ends the wait of a client that has disconnected.
-  // These two are notices of the leader.
+  // The leader sends these two kinds to the command's sender.
   ran,
   released,  // The command has had no effect, and no longer waits.
 };
@@ -58,9 +60,10 @@ class ParkedPops {
   void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
              Respond respond);
   // Puts back what the command has popped, unless its sender is collecting it. It is called if the
-  // sender does not confirm a notice, as after a restart that was too quick to be suspected.
+  // sender does not confirm a notice, for example because it has restarted before gossip noticed.
   void abandon_reply(uint64_t id);
-  // Ends the waits that have lost their leader, their term or their sender.
+  // Releases the commands whose keys this node no longer leads, whose term has ended, or whose
+  // sender is gone.
   void review();
   // Releases all commands, because the node shuts down.
   void close();

@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kPopRenewalUs = ParkedPops::kKeptUs / 4;
 constexpr uint64_t kPopCallUs = 5'000'000;
-// A command that is released at once is not parked again sooner than this.
+// If the leader releases a command at once, this much time passes before it is parked again.
 constexpr uint64_t kParkAgainUs = 20'000;
 // The response to a notice about a command that this node is going to collect.
 constexpr std::string_view kStillWaits = "\1";
@@ -35,7 +35,8 @@ PopParking::PopParking(ShardEngine& engine, const ClientPause& pause)
     : engine_(engine),
       parked_(engine, pause, [this](const auto& to, PopRequest notice, uint64_t id) {
         send(to, notice, id, {}, [this, id](std::string_view response) {
-          // A call can fail at once, while the command that sends the notice is still running.
+          // The put-back runs in a later task, because the call can fail at once, while the command
+          // that caused the notice is still running.
           if (response != kStillWaits)
             engine_.run_after(0, [this, id] { parked_.abandon_reply(id); });
         });
@@ -165,7 +166,8 @@ void PopParking::renew(uint64_t id, Wait& wait, PopRequest kind, std::string_vie
   });
 }
 
-// The leader may have released a command while no notice could reach this node.
+// A command whose slot has a new leader is collected. All other remote ones are renewed, because
+// the leader may have released one while its notice could not reach this node.
 void PopParking::follow_view() {
   parked_.review();
   for (auto& [id, wait] : waits_) {

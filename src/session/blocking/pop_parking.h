@@ -1,6 +1,7 @@
-// PopParking parks the blocking commands of this node's clients at the leader of their keys, which
-// may be this node (parked_pops.h). It renews them, collects their replies, and asks for their
-// receipts if the leader fails.
+// PopParking sends the blocking commands of this node's clients to the leader of their keys, where
+// they wait (parked_pops.h). That may be this node. It renews them and collects their replies. If
+// the leader fails, it asks the next one for the command's receipt, which is the replicated copy of
+// its reply.
 //
 // Thread: the shard of the keys.
 #pragma once
@@ -31,7 +32,8 @@ class PopParking {
     std::string fields;  // those of PopRequest::park behind the ReceiptId
   };
   struct Result {
-    // It is `waiting` if the command cannot be parked, because it would have no receipt.
+    // The status is `waiting` if the command was not parked, because the leader's term is unknown
+    // and so it could get no receipt. The caller must then wait for the keys itself.
     PopStatus status = PopStatus::unknown;
     std::string reply = {};
   };

@@ -18,8 +18,8 @@
 namespace quorate::redis {
 namespace {
 
-// The first argument is a script's text, its digest or a function's name. An unknown script may
-// write.
+// Whether the request runs a script that is declared `no-writes`. Its first argument is the
+// script's text, its digest or a function's name. An unknown script counts as one that may write.
 bool runs_script_without_writes(ShardEngine& engine, const Request& request) {
   if (!runs_script(*request.spec)) return false;
   const std::string_view name = request.args[1];
@@ -71,7 +71,8 @@ uint64_t ClientPause::remaining_ms() const {
   return until_ms_ - std::min(engine_.loop().clock().wall_ms(), until_ms_);
 }
 
-// The stored pause includes all earlier ones that still last, so it replaces this shard's.
+// The stored pause replaces this shard's instead of extending it, because it already covers all
+// earlier pauses that have not ended.
 void ClientPause::follow(const cluster::ClusterView& view) {
   const auto records = text_records(view.definitions(), cluster::TextKind::directive);
   const auto record = records.find(StoredPause::kName);
@@ -89,8 +90,9 @@ void ClientPause::follow(const cluster::ClusterView& view) {
   is_restored_ = is_restored;
 }
 
-// A restart ends a pause of Redis, but not a stored one. So a node that has restarted serves the
-// commands that use no data, so that an operator can end a long CLIENT PAUSE ALL.
+// A node that knows a CLIENT PAUSE ALL only from the stored copy, as after a restart, still serves
+// the commands that use no data. So an operator can end a long pause, which in Redis a restart
+// would do.
 bool ClientPause::exempts(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (paused_ == Scope::all)
@@ -128,7 +130,7 @@ void ClientPause::set_shard_by_query(int64_t query, bool paused) {
 
 void ClientPause::check_backlog(bool waits_for_sweep) {
   if (backlogged_.empty()) backlogged_.resize(engine_.shards());
-  // Writes that the store refuses anyway need not wait.
+  // There is no backpressure while the store refuses writes, so that they fail at once.
   const bool now =
       (waits_for_sweep || engine_.store().backlogged()) && engine_.store().write_refusal().empty();
   const unsigned own = engine_.shard();

@@ -53,7 +53,7 @@ bool passes_checks(ShardEngine& engine, ClientState& client, const Request& requ
     return false;
   }
   ReplyWriter reply(out, client.protocol);
-  // ACL LOG describes the client with the command that is refused.
+  // `last_command` is set during the check, so that an entry of ACL LOG shows the refused command.
   const CommandSpec* const admitted = std::exchange(client.last_command, request.spec);
   const bool passes = check_request(request, client, engine, reply);
   client.last_command = admitted;

@@ -70,8 +70,8 @@ Finish Connection::counting_errors(Finish finish) {
   };
 }
 
-// A request that the cluster cannot serve may have been tried several times and on several nodes.
-// So such an error is counted here, when the client gets it, and not by CommandRunner.
+// Counts an error by which the cluster refuses a request, such as -TRYAGAIN. It is counted here,
+// when the client gets it, because CommandRunner would count each retry on each node.
 void Connection::count_cluster_error(std::string_view reply) {
   if (is_cluster_error(code_in_reply(reply))) [[unlikely]]
     engine_.statistics().count_error(reply.substr(1));
@@ -133,7 +133,8 @@ std::shared_ptr<ReplySink> Connection::defer_to_sink() {
 
 Finish Connection::defer(Messages messages) {
   block();
-  // Commands about the connection do not wait for earlier replies, so theirs is queued behind them.
+  // The reply needs a place in the queue if earlier replies are pending, which is possible for a
+  // command about the connection, or if push messages must follow it.
   const bool at_once = !replies_.has_pending() && messages == Messages::at_once;
   PendingReply* const place = at_once ? nullptr : &replies_.reserve();
   return [self = shared_from_this(), place,
@@ -167,7 +168,8 @@ void Connection::unblock_at_once() {
   if (!is_closed()) resume();
 }
 
-// This is posted because the caller may be in the middle of another connection's request.
+// resume() runs in a later task, because the caller may be in the middle of another connection's
+// request.
 void Connection::resume_later() {
   if (std::exchange(is_resume_posted_, true)) return;
   engine_.loop().post([self = shared_from_this()] {
@@ -237,7 +239,7 @@ size_t Connection::memory_bytes() const {
          client_.written.memory_bytes();
 }
 
-// The reply is cut short at the limits.
+// Stops buffering the reply at the output or memory limit, and then disconnects the client.
 void Connection::run_within_limits(const Request& request, OutputBuffer& out,
                                    std::function<Finish()> deferred) {
   const size_t output_max = limits_.output_bytes_max(), memory_max = limits_.memory_bytes_max();
@@ -278,7 +280,8 @@ void Connection::count_memory() {
   limits_.count_memory(evictable ? memory_bytes() : 0);
 }
 
-// This may disconnect any connection of the shard, also this one.
+// Disconnects the shard's largest connections, possibly this one, until the rest fit into
+// maxmemory-clients.
 void Connection::evict_largest() {
   const auto size_of = [](const Connection* of) { return of->limits_.counted_bytes(); };
   std::vector<Connection*> candidates;

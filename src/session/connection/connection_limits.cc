@@ -10,7 +10,8 @@
 namespace quorate::redis {
 namespace {
 
-// As in Redis, a limit that is set too low must not lock out the client that would correct it.
+// A shard's share of maxmemory-clients is never lower than this. As in Redis, a limit that is set
+// too low must not lock out the client that would correct it.
 constexpr uint64_t kClientMemoryBytesMin = uint64_t{128} * 1024;
 
 const OutputLimit& output_limit_of(const ClientState& client, const EngineSettings& settings) {
@@ -22,7 +23,8 @@ const OutputLimit& output_limit_of(const ClientState& client, const EngineSettin
 void ConnectionLimits::update() {
   const EngineSettings& settings = engine_.settings();
   if (client_.is_internal) return;
-  // A budget that exists may still be exceeded by a request that is under way.
+  // The checks stay on once a reply budget exists, even if the limits were removed, because a
+  // request in flight may still exceed that budget.
   enabled_ = settings.output.hard_bytes != 0 || settings.client_memory_bytes_max != 0 ||
              budget_ != nullptr;
 }

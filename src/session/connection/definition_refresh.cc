@@ -10,7 +10,8 @@
 namespace quorate::redis {
 namespace {
 
-// A node that gets no responses in this time is cut off, or its disk hangs.
+// Clients wait at most this long. A node that gets no responses by then is cut off, or its disk
+// hangs.
 constexpr uint64_t kDefinitionWaitUs = 1'000'000;
 constexpr uint64_t kDefinitionRetryUs = 20'000;
 
@@ -36,7 +37,8 @@ void DefinitionRefresh::check() {
   refresh_.start();
 }
 
-// The first calls after a pause often fail, because the other nodes have closed their links.
+// Retries until the fetch succeeds or the wait times out. The first calls after a stall of the
+// process often fail, because the other nodes have closed their links.
 runtime::Async<void> DefinitionRefresh::refresh() {
   bool has_fetched = false;
   while (is_running() && has_definition_quorum(*engine_.shard_cluster()->view())) {

@@ -75,7 +75,8 @@ runtime::Async<void> PlacementGate::hold(std::shared_ptr<Connection> connection,
   const uint64_t id = connection->client().id;
   held_[id] = status;
   connection->unblock();
-  // The result must not apply to a later request, if the session does not offer this one again.
+  // If the session has not dispatched the request again by the next task, the result is dropped, so
+  // that it cannot apply to a later request.
   co_await runtime::yield(engine_.loop());
   if (const auto at = held_.find(id); at != held_.end() && at->second) held_.erase(at);
 }

@@ -1,6 +1,6 @@
-// CommandFeed replays the commands from another server's files, in order. It suits a load that
-// starts over if it is interrupted; a replication stream, which must not, is replayed by
-// psync/replica/stream_applier.h.
+// CommandFeed replays the commands from another server's files, in order. It is for a load that
+// starts over if it is interrupted. A replication stream cannot start over, and is replayed by
+// psync/replica/stream_applier.h instead.
 //
 // The commands are routed like those of any client (session/internal/local_client.h), but have
 // fewer restrictions. They may exceed `maxmemory`. A transaction may select databases and use
@@ -31,13 +31,14 @@ class CommandSource {
   enum class Next : uint8_t { more, later, end };
 
   virtual ~CommandSource() = default;
-  // Applies the next commands, which may be none.
+  // Passes the next commands, if there are any, to feed.apply().
   virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
   // Whether a command that fails with WRONGTYPE is skipped. Otherwise it ends the feed.
   virtual bool skips_wrong_type() const { return false; }
-  // The same for a search command that is refused, without which the keys are still complete.
+  // Whether a refused search command (FT.*) is skipped. The keys are complete without it.
   virtual bool skips_search_commands() const { return false; }
-  // A script has failed, so that some of its writes may be missing, or a command was skipped.
+  // Is called when a command was skipped, or when a script has failed and so may have left out some
+  // of its writes.
   virtual void command_failed() {}
 };
 
@@ -45,8 +46,8 @@ class CommandFeed final : public LocalClient {
  public:
   using Ended = std::move_only_function<void(runtime::Status)>;
 
-  // `ended` is called once, when everything is applied or with an error. The feed is the stream for
-  // a session of `engine` with InternalClient::yes.
+  // `ended` is called once, when all commands are applied or one has failed. The caller must open a
+  // session of `engine` with this feed as its stream and with InternalClient::yes.
   CommandFeed(ShardEngine& engine, std::unique_ptr<CommandSource> source, Ended ended)
       : LocalClient(engine.loop(), "feed:0"),
         commands_(engine.commands()),

@@ -11,7 +11,7 @@
 namespace quorate::redis {
 namespace {
 
-// It sends no requests. Its session only ends the dump when the node stops.
+// This client sends no requests. It has a session only so that the dump ends when the node stops.
 class DumpSaver final : public LocalClient {
  public:
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,

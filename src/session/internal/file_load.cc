@@ -53,10 +53,11 @@ class FileCommands final : public CommandSource {
         bytes_left_(files_.bytes()) {}
 
   runtime::Result<Next> next(CommandFeed& feed) override;
-  // The increments of a backup begin a little before its base, in which a key may already have
-  // another type. Redis skips such commands too.
+  // WRONGTYPE is skipped in append-only files, as in Redis. The commands of a backup begin a little
+  // before its base dump, in which a key may already have another type.
   bool skips_wrong_type() const override { return files_.append_only; }
-  // Other servers have options that Quorate lacks. Its own dumps are loaded completely or fail.
+  // A refused search command is skipped if it may come from another server, which has options that
+  // Quorate lacks. Quorate's own dumps are loaded completely or fail.
   bool skips_search_commands() const override { return files_.append_only || has_foreign_indexes_; }
   void command_failed() override { ++loaded_->failed_commands; }
 
@@ -203,7 +204,8 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   return restore_piece(feed);
 }
 
-// After an error the session is closed, which removes the pieces that the key has got.
+// Sends the next piece of the current value. An error closes the session, which removes the pieces
+// that the key has already got.
 runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
   const ValuePiece piece = pieces_.next();
   if (!key_status_) {
@@ -303,7 +305,8 @@ runtime::Status FileCommands::end_commands() {
   return {};
 }
 
-// The load has replaced all keys, so its counts replace those of the cluster.
+// Stores in the cluster's settings how many keys and commands the load has skipped. These counts
+// replace the earlier ones, because the load has replaced all keys.
 void save_left_out(ShardEngine& engine, const LoadedFiles& loaded, SettingsChanged done) {
   const cluster::LeftOut counts{.commands = loaded.failed_commands, .keys = loaded.module_keys};
   if (counts == engine.cluster().view().left_out()) return done({});
@@ -335,7 +338,8 @@ runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
       return runtime::fail("it has keys in database " + std::to_string((*key)->db) +
                            ": start with 'databases' at least " + std::to_string((*key)->db + 1));
     }
-    // Strings are loaded with SET, which has no limit here.
+    // proto-max-bulk-len is not checked for a string, because the internal SET that loads it has no
+    // such limit.
     const bool is_string = (*key)->encoding == RdbEncoding::string;
     ValueCheck check(limits.types, is_string ? UINT64_MAX : limits.text_bytes_max,
                      ValueCheck::Duplicates::not_checked);

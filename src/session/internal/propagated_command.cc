@@ -25,9 +25,10 @@ PropagatedOption stream_option_at(Args rest) {
   for (const std::string_view flag : {"NOMKSTREAM", "DELREF", "ACKED"}) {
     if (same_name(name, flag)) return {.words = 1};
   }
-  // The master replaces "~ n" by "= the resulting length" but keeps LIMIT, which needs "~".
+  // LIMIT is dropped. The master replaces "~ n" by "= the resulting length" but keeps LIMIT, which
+  // a client may only send with "~".
   if (same_name(name, "LIMIT")) return {.words = 2, .dropped = true};
-  // This is the default: trimming leaves pending entries alone.
+  // KEEPREF is dropped because it is the default: trimming leaves pending entries alone.
   if (same_name(name, "KEEPREF")) return {.words = 1, .dropped = true};
   if (rest.size() < 3) return {};
   if (same_name(name, "IDMPAUTO")) return {2, true, {kPropagatedIdmp, rest[1], ""}};
@@ -35,7 +36,8 @@ PropagatedOption stream_option_at(Args rest) {
   return {};
 }
 
-// An option of SET, or the number after one. A master passes on only a SET whose condition held.
+// Examines one option of SET, or the number after one. Conditions are dropped, because a master
+// propagates only a SET whose condition held.
 PropagatedOption set_option_at(Args rest) {
   for (const std::string_view condition : {"IFEQ", "IFNE", "IFDEQ", "IFDNE"}) {
     if (same_name(rest[0], condition)) return {.words = 2, .dropped = true};
@@ -72,7 +74,8 @@ std::vector<std::string_view> with_replace(Args command, size_t at, size_t end) 
   return words;
 }
 
-// Every master of a Redis Cluster propagates its own copy of a library.
+// Adds REPLACE to FUNCTION LOAD and FUNCTION RESTORE, because every master of a Redis Cluster
+// propagates its own copy of a library.
 std::optional<std::vector<std::string_view>> replacing_libraries(Args command) {
   if (command.size() == 3 && same_name(command[1], "LOAD")) return with_replace(command, 2, 2);
   const bool appends =
@@ -85,7 +88,8 @@ bool is_json_command(Args command) {
   return command.size() > 2 && same_name(command[0].substr(0, 5), "JSON.");
 }
 
-// A master propagates only a JSON.SET whose condition held, and XX then adds no member.
+// Appends the option that gives a JSON command the meaning that it had on its server. A JSON.SET
+// loses its NX or XX, because a master propagates it only if that condition held.
 std::optional<std::vector<std::string_view>> json_form_of(Args command, ServerKind origin) {
   const auto is = [&](std::string_view name) { return same_name(command[0], name); };
   const auto with = [&](size_t kept, std::string_view option) {
@@ -100,7 +104,8 @@ std::optional<std::vector<std::string_view>> json_form_of(Args command, ServerKi
   return std::nullopt;
 }
 
-// In valkey-json a missing value is not unequal to anything, and an operand has one value.
+// Whether the JSONPath has a filter that valkey-json evaluates differently. There a missing value
+// is not unequal to anything, and an operand with wildcards yields only one value.
 bool has_filter_of_other_meaning(std::string_view path) {
   const size_t filter = path.find("[?");
   if (filter == path.npos) return false;
@@ -122,8 +127,8 @@ bool has_other_meaning(Args command, ServerKind origin) {
   return has_path && has_filter_of_other_meaning(command[2]);
 }
 
-// Every master of a Redis Cluster propagates its own FUNCTION DELETE, and RedisBloom propagates a
-// BF.ADD that has failed.
+// A missing library is harmless, because every master of a Redis Cluster propagates its own
+// FUNCTION DELETE. So is a full filter, because RedisBloom propagates a BF.ADD that has failed.
 bool is_harmless_refusal(std::string_view error) {
   const ErrorCode code = code_in_text(error);
   return code == ErrorCode::no_library || code == ErrorCode::filter_full;
@@ -152,7 +157,7 @@ std::optional<std::vector<std::string_view>> client_form_of(Args command, Server
     words[2] = "FIELDS";
     return words;
   }
-  // After a MIGRATE that has timed out, two masters have the key.
+  // REPLACE is added, because two masters have the key after a MIGRATE that has timed out.
   if (same_name(command[0], "RESTORE-ASKING") && command.size() >= 4) {
     return with_replace(command, 4, 4);
   }

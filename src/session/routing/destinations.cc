@@ -39,9 +39,9 @@ Destination leader_of(ShardEngine& engine, const Request& request) {
   return leader_of(engine, request.keys[0], request.quorums);
 }
 
-// A read prefers this node's replica, even if it needs a quorum read there. But it goes to the
-// leader if later requests of its pipeline would otherwise have to wait for it, a round trip each.
-// That is so if a write follows it, or if this node has no read lease.
+// A read goes to this node's replica, even if it needs a quorum read there. The exception is a read
+// with later requests in its pipeline: it goes to the leader if one of them writes, or if this node
+// has no read lease. Those requests would otherwise wait a round trip for each such read.
 Destination destination_of(ShardEngine& engine, const Request& request, const Destination& leader) {
   const CommandSpec& spec = *request.spec;
   if (!leader.node || spec.may_write() || spec.on_leader || runs_script(spec) ||
@@ -60,7 +60,6 @@ Destination destination_of(ShardEngine& engine, const Request& request, const De
       return leader;
     }
   }
-  // A command that accepts any type may find a collection.
   if (!cluster.prefers_replica(key, spec.group.expects_strings, request.quorums)) return leader;
   const auto reader = cluster.route(key, coordinator::Access::read, request.quorums);
   return reader ? leader : Destination{{}, leader.shard};
@@ -74,7 +73,8 @@ bool fits_into_batch(ShardEngine& engine, const Request& request) {
   const Destination to = leader_of(engine, request);
   if (!spec.per_key.empty() && may_have_to_split(engine, request)) return false;
   if (!engine.shard_cluster()->view()->are_in_one_group(request.keys)) return false;
-  // A routed request carries only one database number.
+  // All keys must be in the request's database, because a routed request carries only one database
+  // number.
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
     return key.db == request.db && leader_of(engine, key, request.quorums) == to;
   });

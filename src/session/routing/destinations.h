@@ -12,7 +12,7 @@ namespace quorate::redis {
 
 // Returns where a write of the request's first key runs now.
 Destination leader_of(ShardEngine& engine, const Request& request);
-// Returns where the request should run: at its `coordinator`, or as a read at this node's replica.
+// Returns where the request should run: at `leader`, or at this node's replica if it is a read.
 Destination destination_of(ShardEngine& engine, const Request& request, const Destination& leader);
 // Whether the request can be part of a batch, because its keys are in one shard and group, and have
 // one leader. Otherwise it must run alone, as a distributed transaction or key by key.

@@ -13,9 +13,9 @@
 
 namespace quorate::redis {
 
-// A write may run without the leader lease, because its commit proves that it has read current
-// values. If it then changes nothing, it runs again after a quorum read. A request that may publish
-// must not run twice, so it needs the lease, as a read does.
+// A read needs the leader lease. A write does not, because its commit proves that it has read
+// current values; if it changes nothing, it runs again after a quorum read. A request that may
+// publish messages must not run twice, so it needs the lease even if it writes.
 bool DirectRequests::admits(const Request& request) {
   using Need = coordinator::Admission::Need;
   const CommandSpec& spec = *request.spec;
@@ -56,7 +56,7 @@ DirectRequests::Outcome DirectRequests::run(Connection& connection, const Reques
   effects.set_request(nullptr);
   if (connection.is_blocked()) return Outcome::deferred;
 
-  // A read moves the journal too if it removes an expired key.
+  // A longer journal alone does not prove a write, because a read may remove an expired key.
   const bool has_written = spec.may_write() && engine_.store().journal().end_position() != position;
   if (!has_written && (asks_for_retry(code_in_reply(commit.bytes.view().substr(begin))) ||
                        (!may_publish(spec) && !is_leased(request)))) {

@@ -1,6 +1,7 @@
-// DirectRequests runs a request where it arrives, if this shard leads its keys and admits it at
-// once (docs/internals/cluster.md, "A request"). The request is not copied. Only its reply waits
-// for the commit, together with the others of its turn and replica set.
+// DirectRequests runs a request on the client's own shard, if that shard leads its keys and the
+// request need not wait (docs/internals/cluster.md, "A request"). The request is not copied. Only
+// its reply waits for the commit. Replies wait together if they are from the same turn (pass of the
+// event loop) and their keys have the same replicas.
 //
 // Thread: the shard's.
 #pragma once
@@ -25,13 +26,13 @@ class DirectRequests {
 
   explicit DirectRequests(ShardEngine& engine) : engine_(engine) {}
 
-  // REQUIRES: the keys are of this shard and of one group.
+  // Whether the request may run at once. REQUIRES: the keys are of this shard and of one group.
   bool admits(const Request& request);
-  // Whether it is a read that may see a write which then misses its quorum. Only a batch can repeat
-  // such a read.
+  // Whether the request is a read that may see an uncommitted write. If that write misses its
+  // quorum, the read must be repeated, which is only possible in a RoutedBatch.
   bool may_need_retry(const Request& request) const;
-  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn. `unanswered`
-  // belongs to the connection, and is decremented with the reply.
+  // `unanswered` is a counter of the connection, which is decremented when the reply is delivered.
+  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn.
   Outcome run(Connection& connection, const Request& request, PendingReply& place,
               size_t& unanswered, std::function<Finish()> defer);
   void end_turn();

@@ -1,5 +1,5 @@
-// EarlierRequests summarizes unanswered requests of a connection, as far as a later request for
-// another group must wait for them (docs/internals/cluster.md, "Pipelines").
+// EarlierRequests summarizes the unanswered requests of a connection. It decides whether a later
+// request for another group of slots must wait for them (docs/internals/cluster.md, "Pipelines").
 #pragma once
 
 #include <optional>
@@ -16,8 +16,9 @@ class EarlierRequests {
   }
   // Notes a script that may use the keys of any group.
   void add_script() { has_script_ = true; }
-  // A job must not be pushed before its data is written. But a run of one command, as in a bulk
-  // load, does not depend on itself.
+  // Every command waits for earlier scripts. A command that hands on work, such as a push to a job
+  // queue, also waits for earlier writes, which may store the job's data. It does not wait if all
+  // of those are the same command as itself, as in a bulk load.
   bool must_precede(const CommandSpec& later) const {
     return has_script_ ||
            (later.has(command_flag::kHandsOnWork) && only_write_.value_or(&later) != &later);

@@ -20,7 +20,8 @@ using coordinator::ReceiptClient;
 
 // A call takes no further batch at this size. A larger batch travels alone, which saves a copy.
 constexpr size_t kCallBytes = size_t{64} << 10;
-// The timeout of a call with a script. A long script yields, so its node keeps answering probes.
+// The timeout of a call with a script. It can be long, because a running script yields, so its node
+// keeps answering probes and a failure is still detected.
 constexpr uint64_t kScriptUs = cluster::CallTimeout::kBusyUsMax;
 
 using KeptResponse = std::expected<std::string, cluster::CallFailure>;
@@ -62,15 +63,16 @@ ReceiptClient& Forwarder::receipts() const {
 
 // ---- requests
 
-// A shard that gets the batch keeps no reference to it, because the batch, and perhaps the
-// connection with it, must be destroyed on the origin.
+// The batch is always moved, never copied, to another shard. Its last reference, and perhaps that
+// of the connection, must be released on the connection's own shard.
 void Forwarder::send(std::shared_ptr<RoutedBatch> batch) {
   QUORATE_ASSERT(!batch->is_sent());
   batch->note_sent();
   const unsigned shard = batch->destination().shard;
   if (shard == engine_.shard()) return send_from_here(std::move(batch));
   all_.post(shard, [batch = std::move(batch)](Forwarder& there) mutable {
-    // A batch of reads waits, too, because it must not overtake its connection's writes.
+    // A batch for this node waits while the turn's journal batch is full. That includes a batch of
+    // reads, which must not overtake its connection's writes.
     if (batch->destination().node || there.turn_limit_.has_room())
       return there.send_from_here(std::move(batch));
     there.turn_limit_.wait(
@@ -119,9 +121,9 @@ void Forwarder::add_to_call(std::shared_ptr<RoutedBatch> batch) {
   }
 }
 
-// Adds the batch to the call, and returns false if it goes back to its sender instead. That happens
-// if this node is about to learn the leader's term, which it needs to ask for a receipt. Without a
-// receipt, a lost response or a commit that times out would make the batch uncertain.
+// Adds the batch to the call. It returns false, and hands the batch back for a retry, if the
+// leader's term is not known yet but soon will be. A receipt needs that term, and without one a
+// lost response or a commit timeout would end in -UNCERTAIN.
 bool Forwarder::join(Call& call, std::shared_ptr<RoutedBatch> batch) {
   const uint64_t group = batch->may_have_receipt ? batch->destination().group : 0;
   const auto known =
@@ -166,7 +168,8 @@ void Forwarder::send_alone(std::shared_ptr<RoutedBatch> batch) {
   start_call(call, call->claims.empty() ? forward_batch : forward_with_receipt, only.message());
 }
 
-// A call may fail at once. That is reported in a later task, because the turn may have ended.
+// If the call fails before it is sent, its batches learn that in a later task. This turn may
+// already have been flushed, so their retries could not leave in it.
 void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerService service,
                            std::string_view body) {
   using cluster::CallTimeout;
@@ -181,7 +184,8 @@ void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerServi
     end_all(*call, std::unexpected(CallFailure::no_response));
   };
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  // A write that is not sent has certainly not been applied.
+  // Writes are not sent to a node that seems unreachable. They can then be retried, whereas a write
+  // without a response may have been applied.
   if (call->has_writes && !cluster.seems_reachable(call->node)) {
     return done(std::unexpected(CallFailure::not_sent));
   }
@@ -197,7 +201,8 @@ void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerServi
 
 // ---- responses
 
-// The batches were allocated a round trip ago, and have left the cache since.
+// The next batches are prefetched, because they were allocated a round trip ago and have left the
+// CPU cache since.
 void Forwarder::on_responses(Call& call, std::string_view responses) {
   constexpr size_t kPrefetchDistance = 3, kPrefetchedLines = 5;
   for (object::ByteReader in(responses); in.remaining() != 0;) {

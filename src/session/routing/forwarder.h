@@ -2,9 +2,11 @@
 // their senders. A batch first goes to the Forwarder of the shard of its keys, because each shard
 // has its own link to the same shard of another node.
 //
-// The batches for another node travel in one call for each turn (peer_requests.h), and those of one
-// group share a claim on receipts. Each batch gets its response as soon as the leader has it, so
-// none waits for another. If it gets none, the Forwarder asks for its receipt.
+// The batches for another node travel in one call for each turn of the event loop
+// (peer_requests.h). Each batch gets its response as soon as the leader has it, so none waits for
+// another. If it gets none, the Forwarder asks for the batch's *receipt*, which is the replicated
+// record of its replies. For that, the batches of one group take their numbers from a shared
+// *claim* (coordinator/election/receipt_client.h).
 //
 // Thread: the shard's.
 #pragma once

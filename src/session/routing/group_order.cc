@@ -7,9 +7,10 @@
 namespace quorate::redis {
 namespace {
 
-// A client that has sent keys of so many slots, all to their leader, routes by slot. It splits its
-// pipelines among the nodes, so its application cannot rely on their order. If a node leads half of
-// the slots, another client gets this far with a probability below 2^-48.
+// A client counts as a Redis Cluster client once it has sent keys of this many slots in a row to
+// their leader. Such a client splits its pipelines among the nodes, so its application cannot rely
+// on an order across slots. If this node leads half of the slots, any other client is mistaken for
+// one with a probability below 2^-48.
 constexpr int kSlotsOfClusterClient = 48;
 
 bool has_weaker_quorums(const cluster::ClusterView& view, const Request& request) {

@@ -18,13 +18,14 @@ class GroupOrder {
   // Whether a request must wait for the connection's earlier ones in other groups.
   bool is_kept() const { return is_kept_; }
 
-  // Whether the connection's last pipeline had several destinations, as the next one probably has.
+  // Whether the connection's next pipeline will probably span several groups, because its last one
+  // did.
   bool expects_several_groups() const { return is_kept_ && had_several_groups_; }
   void set_had_several_groups(bool had) { had_several_groups_ = had; }
 
  private:
-  // One bit for each remainder of the slots that the client has sent here, since it last sent a key
-  // that another node leads.
+  // Bit `slot % 64` is set for each slot that the client has used since it last sent a key that
+  // another node leads.
   uint64_t own_slots_ = 0;
   bool is_kept_ = false, had_several_groups_ = false;
 };

@@ -8,21 +8,23 @@
 namespace quorate::redis {
 namespace {
 
-// Only commands about the connection itself may run before earlier replies are complete. MULTI
-// counts as one in a cluster, where the Pipeline keeps EXEC behind the earlier requests.
+// Whether the command may run before earlier replies are complete. Commands about the connection
+// itself may. So may MULTI in a cluster, where the Pipeline keeps EXEC behind the earlier requests.
 bool may_overtake(const CommandSpec& spec, bool in_cluster) {
   if (spec.group.subject == Subject::transaction) return in_cluster && !spec.may_write();
   return spec.group.subject == Subject::connection && !spec.everywhere;
 }
 
-// Such a command takes the script lock, so that no key moves meanwhile. SCAN needs no lock, and the
-// writes with a handler of their own use internal clients.
+// Whether a command over all keys could miss those that a colocation rule is moving. It then takes
+// the cluster-wide script lock, which stops the move. SCAN needs no lock. Neither do the writes
+// with a handler of their own, which send ordinary requests through internal clients.
 bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) {
   return engine.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
          spec.gather != Gather::pages && (spec.gather != Gather::by_handler || !spec.may_write());
 }
 
-// If the script or transaction publishes, its reply waits like that of PUBLISH.
+// Runs a script or transaction. If it publishes messages, its reply waits until they are delivered,
+// as that of PUBLISH does.
 void run_publishing(Connection& connection, const Request& request) {
   Outbox& outbox = connection.engine().outbox();
   const uint64_t added = outbox.added_messages();

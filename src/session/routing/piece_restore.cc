@@ -80,9 +80,9 @@ class LargeRestore {
         words_(request.args.begin(), request.args.end()),
         payload_(std::exchange(words_[kPayloadAt], {})) {}
 
-  // The old value is replaced only by one that can be read to its end. For a bad payload RESTORE
-  // runs with a short one that has the same fault, so that errors in the options and BUSYKEY keep
-  // their precedence.
+  // The whole payload is checked first, so that a bad one cannot destroy the old value. If it is
+  // bad, RESTORE runs with a short payload that has the same fault. So errors in the options and
+  // BUSYKEY are still reported first, as in Redis.
   KeyLock::Reply run() {
     const uint64_t sum = co_await checksum();
     const auto opened = open_payload(payload_, sum);
@@ -142,7 +142,8 @@ class LargeRestore {
     words[0] = "dyn.restore";
     words[kPayloadAt] = std::move(piece.payload);
     words.emplace(words.begin() + kPayloadAt + 1, piece.position());
-    // The key must not expire between pieces. A bad TTL stays, for the first piece to refuse.
+    // Only the last piece carries the TTL, so that the key cannot expire between pieces. An invalid
+    // TTL is left in place, so that the first piece is refused.
     if (!piece.last && object::parse_integer(words[kTtlAt]).value_or(-1) > 0) words[kTtlAt] = "0";
     if (!piece.first) restore_.lock().allow_exceeding_memory();
     return restore_.write(std::move(words), piece.last);

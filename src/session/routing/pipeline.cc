@@ -43,8 +43,9 @@ bool Pipeline::start(const Request& request) {
   return true;
 }
 
-// The receiving shard keeps the order of requests. A request that waits for this shard's own disk
-// is sent at once, so that no later one can overtake it.
+// Requests keep their order because the receiving shard runs them as they arrive. A batch for this
+// shard, whose key must be loaded or is locked, starts at once instead of at flush(). Otherwise a
+// later request that runs directly could overtake it.
 void Pipeline::start_on_shard(const Request& request) {
   const Destination to{{}, engine_.scheduler().shard_of(request.keys[0].slot)};
   if (request.spec->may_write()) connection_.client().written.note_everywhere();
@@ -100,8 +101,8 @@ bool Pipeline::run_directly(const Request& request) {
   return true;
 }
 
-// The script has become a distributed transaction. If that is refused, it has had no effect, and
-// the script is routed again.
+// Takes the reply of a script that has become a distributed transaction. If that transaction is
+// refused, it has had no effect, and the script is routed again.
 Finish Pipeline::defer_script(const Request& request) {
   const auto copy = std::make_shared<RequestCopies>();
   copy->add(request);
@@ -227,7 +228,8 @@ void Pipeline::send_retries() {
       retry.recipient.deliver(connection_, RetryQueue::kUnreachable);
       continue;
     }
-    // A request with a sink is part of an operation that has begun, and is not paused.
+    // A retried request waits during a pause, unless it has a sink. It is then a part of an
+    // operation that has already begun.
     const bool is_paused = retry.recipient.sink == nullptr &&
                            pause.applies_to(request.spec->may_write()) && !pause.exempts(request);
     const bool runs_alone = retry.needs_transaction ||
@@ -241,7 +243,8 @@ void Pipeline::send_retries() {
       retries_.pop();
       return root_.run_alone_(request, std::make_shared<TransactionSink>(*this, retry.recipient));
     }
-    // Reads are retried at the leader, which can always order them.
+    // A read is retried at the leader and not at a replica, because only the leader can order it
+    // with the connection's other requests.
     RoutedBatch* const batch = ordered_batch(request, to, to);
     if (batch == nullptr) break;
     batch->add(request, retry.recipient);
@@ -252,7 +255,8 @@ void Pipeline::send_retries() {
   flush();
 }
 
-// Whether the request was abandoned, or a call to an unhealthy node would outlast the deadline.
+// Whether to give up on the request: nobody waits for its reply any more, or its node is unhealthy
+// and a call to it would outlast the deadline.
 bool Pipeline::is_hopeless(const Recipient& recipient, const Destination& to) const {
   if (connection_.limits().exceeded()) return true;
   if (recipient.sink != nullptr && recipient.sink->is_abandoned()) return true;

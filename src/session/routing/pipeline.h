@@ -32,8 +32,8 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
 
   // Makes the connection's own pipeline.
   Pipeline(Connection& connection, const RoutingServices& services, RunAlone run_alone);
-  // Makes a pipeline for the parts of one operation, for which the connection waits. They are
-  // retried apart from the requests of `root`, which may be among them.
+  // Makes a pipeline for the parts of one operation, for which the connection waits. It has its own
+  // RetryQueue, because the operation may itself be a request that `root` is retrying.
   Pipeline(Pipeline& root, Receipts receipts);
 
   GroupOrder& group_order() { return groups_; }
@@ -54,7 +54,8 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
   void flush() {
     if (!filled_.empty()) send_filled();
   }
-  // Drops them instead, which releases their references to the connection.
+  // Drops the filled batches without sending them, which releases their references to the
+  // connection.
   void drop() { filled_.clear(); }
 
  private:

@@ -61,7 +61,8 @@ PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) c
   return {requests.begin(), std::ranges::find_if_not(requests, goes_there)};
 }
 
-// Counts the batches that the requests need besides read_prefix(), up to kBatchesPerTransaction.
+// Counts how many batches the requests would need without a transaction, up to
+// kBatchesPerTransaction. The reads between batches do not count, because read_prefix() runs them.
 size_t PipelineSegment::writing_batches(Requests requests) const {
   for (size_t batches = 0;; ++batches) {
     requests = requests.subspan(leading_reads(requests).size());

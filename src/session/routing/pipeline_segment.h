@@ -1,9 +1,10 @@
-// PipelineSegment runs consecutive requests of a connection that have keys in several groups, in
-// their order (docs/internals/cluster.md, "Pipelines").
+// PipelineSegment runs consecutive requests of a connection whose keys are in several groups, and
+// keeps their order (docs/internals/cluster.md, "Pipelines").
 //
-// Waiting for each request would cost a round trip for each. So reads run at the same time and are
-// validated, and several writes run as one transaction (ordered_prefix.h). A request that these
-// leave out is sent to its leader like a single one, which can wait for its key and retry.
+// Waiting for each request would cost a round trip for each. So reads run at the same time and
+// their versions are then validated, and several writes run as one transaction (ordered_prefix.h).
+// Both methods complete only a prefix of the requests. If that is empty, the next request is sent
+// to its leader in an ordinary batch, which can wait for its key and retry.
 //
 // Ownership: the RequestRouter owns it while it is filled, and then the shard's coroutines do.
 // Thread: the connection's shard.
@@ -29,7 +30,7 @@ class PipelineSegment {
         engine_(connection.engine()),
         pipeline_(pipeline) {}
 
-  // Returns false if the request must follow the segment instead.
+  // Returns false if the request does not fit into the segment, and must wait for its end.
   bool add(const Request& request);
   // Returns whether the requests had several destinations.
   runtime::Async<bool> run();

@@ -111,8 +111,9 @@ RoutedBatch::ChangedKeys RequestOrder::keys_changed_behind(const RoutedBatch& ba
   return keys;
 }
 
-// The response to an earlier batch may have been lost with its connection. Its reads can then not
-// be sent again, because they would see the writes of this batch.
+// If this batch may have written, the earlier batches for the same node are marked as overtaken.
+// Should their responses be lost, their reads must not be sent again, because they would see these
+// later writes.
 void RequestOrder::remove(RoutedBatch& batch) {
   if (batch.destination().node && batch.id().previous != 0 && batch.may_have_written()) {
     for (auto at = batches_.begin(); &*at != &batch; ++at) {

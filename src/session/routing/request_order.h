@@ -1,10 +1,11 @@
 // RequestOrder knows the unanswered requests of a Pipeline, and decides whether a later request may
 // start without overtaking one that it must follow (docs/internals/cluster.md, "Pipelines").
 //
-// Requests for one destination never wait for each other here, because they run there in order. A
-// request waits if it must follow one that went elsewhere. Unless the GroupOrder is kept, that is
-// only so for a script, which may use any key, for a read at a replica, and for a push, which
-// follows the writes before it. Thread: the connection's shard.
+// Requests for one destination never wait for each other here, because they run there in order. If
+// GroupOrder::is_kept(), a request waits for all that went elsewhere. Otherwise it waits only if
+// one of the two is a script, which may use any key, or a read at a replica, or if it is a push to
+// a queue and follows writes. *Direct* requests are those that have run on this shard and wait for
+// their commit. Thread: the connection's shard.
 #pragma once
 
 #include <boost/intrusive/list.hpp>
@@ -36,18 +37,20 @@ class RequestOrder {
   // REQUIRES, of these two: the node is in a cluster.
   bool may_read_here(const Request& read) const;
   bool may_run_directly(const Request& request) const;
-  // A new request may join a batch for `to` if neither of these two is true. One that is sent again
-  // is older than the direct requests, so only the second applies.
+  // Both say whether the request must wait. A new request may join a batch for `to` if neither is
+  // true. A retried request is older than the direct requests, so only the second applies to it.
   bool follows_direct_requests(const Request& request) const;
   bool follows_other_batch(const Request& request, const Destination& leader,
                            const Destination* to) const;
-  // A lone node orders only the requests for one key. But a request there waits for the batches
-  // that were sent while the node was in a cluster, and a push waits for earlier writes.
+  // A lone node keeps the order only among the requests for one key, with two exceptions. Every
+  // request waits for batches that were sent while the node was still in a cluster, and a push to a
+  // queue waits for earlier writes.
   bool must_wait_on_lone_node(const Request& request) const;
 
   // ---- the unanswered requests
 
-  // `in_cluster` says whether the batch was routed under the present view.
+  // `in_cluster` says whether the batch was routed by the present cluster view, and not as on a
+  // lone node.
   void add(RoutedBatch& batch, bool in_cluster);
   void add_direct(const Request& request);
   // DirectRequests decrements this count with each reply.

@@ -99,7 +99,8 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   if (RestoreRequests::applies_to(engine_, request)) [[unlikely]]
     return restores_.run(request);
   if (spec.has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
-    // A script moves to the owner of its keys by itself (script_commands.cc).
+    // A script starts on this shard, and passes itself to the owner of its keys
+    // (script_commands.cc).
     if (replies_.has_pending()) return Dispatch::stop;
     connection_.run_here(request);
     return Dispatch::go_on;
@@ -119,9 +120,9 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   return Dispatch::go_on;
 }
 
-// Runs a command that may reach keys which it does not name, or move a large value. It becomes a
-// transaction unless it finds all its keys on this shard. It cannot go into a batch, because the
-// next batch could overtake it if the shard refused it.
+// Runs a command that may follow links to keys which it does not name (linked_keys.h), or move a
+// large value. It runs here if it finds all its keys on this shard, and otherwise as a transaction.
+// It never goes into a batch, because the next batch could overtake it if the shard refused it.
 Dispatch RequestRouter::run_with_links(const Request& request) {
   if (replies_.has_pending()) return Dispatch::stop;
   if (engine_.scheduler().ready(request.keys) &&
@@ -143,7 +144,6 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
-  // A PUBLISH waits for all earlier replies, except for those of other PUBLISH commands.
   const bool has_such_requests = pipeline_->is_retrying() || !pipeline_->order().empty();
   if (publishes_ == 0 ? replies_.has_pending() : has_such_requests) return Dispatch::stop;
   size_t bytes = 0;
@@ -318,8 +318,8 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
   if (!request.spec->may_write()) {
     return start_optimistic_read(engine_, request, std::move(sink), std::move(run_per_key));
   }
-  // WAIT must ask the nodes that lead the slots when the write has ended, after any failover.
-  // `sink` keeps the connection alive, and with it this router.
+  // The slots are noted for WAIT only when the write has ended, because a failover may change their
+  // leaders until then. `sink` keeps the connection alive, and with it this router.
   auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
                      sink = std::move(sink)](const auto& replies) {
     const coordinator::ShardCluster& cluster = *engine_.shard_cluster();

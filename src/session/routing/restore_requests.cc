@@ -24,7 +24,8 @@ struct RestoreRequests::OpenRestore {
       : restore(engine, first, KeyLock::Crash::any_prefix), next(std::in_place, engine.loop()) {}
 
   PieceRestore restore;
-  // It is set to nothing if the connection closes, and is absent while a piece is being written.
+  // The client's next piece, which is std::nullopt if the connection closes. The future itself is
+  // absent while a piece is being written.
   std::optional<runtime::Future<std::optional<Piece>>> next;
 };
 
@@ -79,7 +80,8 @@ runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Connection> c
   open_ = nullptr;
 }
 
-// A client that sends no piece is disconnected, unless its piece waits for a CLIENT PAUSE.
+// A client that sends no piece for kIdleUs is disconnected, unless its piece waits for a CLIENT
+// PAUSE.
 runtime::Async<std::optional<RestoreRequests::Piece>> RestoreRequests::next_piece() {
   ShardEngine& engine = connection_.engine();
   const auto idle = engine.loop().start_timer(PieceRestore::kIdleUs, PieceRestore::kIdleUs, [&] {

@@ -7,7 +7,8 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kResendUs = 20'000;
-// A request that was refused after a long wait is still retried for this long.
+// A refused request is retried for at least this long, even if its first attempt has used up the
+// timeout.
 constexpr uint64_t kRetryUsMin = 1'000'000;
 
 }  // namespace
@@ -25,7 +26,8 @@ bool RetryQueue::may_retry(BatchEnding why, uint64_t sent_us) {
   }
   round_.has_unfinished = true;
   round_.has_refusal = round_.has_refusal || why != BatchEnding::skipped;
-  // A request that is skipped although no other was refused must not be sent for ever either.
+  // Only a failure counts against the deadline. A skipped request is one if the round had no reply
+  // and no refusal that explains the skip, or it could be sent again for ever.
   const bool has_failed =
       why == BatchEnding::refused ||
       (why == BatchEnding::skipped && round_.replies == 0 && !round_.has_refusal);
@@ -41,7 +43,8 @@ std::optional<uint64_t> RetryQueue::end_round() {
     is_retrying_ = has_given_up_ = was_refused_ = false;
     return std::nullopt;
   }
-  // The requests that have come back were sent before all that still wait.
+  // Only the requests that have come back in this round need sorting, because they are older than
+  // all that were not sent.
   std::ranges::sort(retries_ | std::views::drop(sorted_), std::greater(),
                     [](const Retry& retry) { return retry.recipient.number; });
   sorted_ = retries_.size();

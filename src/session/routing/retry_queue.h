@@ -21,7 +21,8 @@
 
 namespace quorate::redis {
 
-// Where the reply to a request goes: to a sink if it has one, and otherwise to its place.
+// Where the reply to a request goes: to the sink if there is one, and otherwise to `place` in the
+// connection's ReplyQueue.
 struct Recipient {
   PendingReply* place = nullptr;  // It is null for a part of a larger request.
   std::shared_ptr<ReplySink> sink = nullptr;
@@ -58,7 +59,8 @@ class RetryQueue {
   // ---- when a batch ends
 
   void note_replies(size_t replies);
-  // Returns false if the client is to get the refusal of a request that was sent at `sent_us`.
+  // Decides whether a request that was sent at `sent_us` and has not run is retried. If not, the
+  // client gets the error.
   bool may_retry(BatchEnding why, uint64_t sent_us);
   void add(Retry retry) { retries_.push_back(std::move(retry)); }
   // Returns the delay before the next round, or nothing if no request is left.
@@ -66,7 +68,7 @@ class RetryQueue {
 
   // ---- in a round
 
-  // Whether another request may be sent in a round that has sent so many.
+  // Whether the round may send another request after `sent` requests.
   bool has_next(size_t sent) const { return sent < window_ && !retries_.empty(); }
   const Retry& next() const { return retries_.back(); }
   void pop();

@@ -24,8 +24,8 @@ constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
 constexpr std::string_view kUnreachable = RetryQueue::kUnreachable;
 
-// Whether the write may need no majority. No election discards such a write, so a missing receipt
-// does not prove that it has had no effect.
+// Whether the write may be *loose*, which means that it needs no majority. No election discards a
+// loose write, so a missing receipt would not prove that it has had no effect.
 bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
   if (!request.quorums.empty()) return true;
   const cluster::ConflictPolicies& policies = engine.shard_cluster()->view()->conflict_policies();
@@ -161,9 +161,10 @@ void RoutedBatch::on_replies(std::string_view response) {
   skip_from(i);
 }
 
-// The receipt has the replies of the requests that have run, but may lack those of reads. Such a
-// read is sent again only if no later request has run. A script that has not run is sent again
-// unless it may have crashed the leader, which `has_response` rules out.
+// Delivers the replies that the receipt has recorded, and retries the requests that have not run. A
+// read may have run without a recorded reply, and is retried only if no later request has run. A
+// script may have crashed the leader, unless `has_response`. It is then retried only once, and only
+// if it has completed before.
 void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool has_response) {
   size_t ran = std::min(replies.size(), items_.size());
   for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {
@@ -185,7 +186,8 @@ void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool h
   }
 }
 
-// A request counts as overtaken if a later one of its connection may have changed its keys.
+// Handles a lost response without a receipt. A request is *overtaken*, and is not retried, if a
+// later request of its connection may have changed its keys.
 void RoutedBatch::on_no_response(ChangedKeys later) {
   later.any = later.any || is_overtaken_;
   std::vector<bool> is_overtaken(items_.size());
@@ -220,7 +222,8 @@ void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
   origin_.times().keep(CommandLog::large_reply, copy.request(0), &connection_->client(), bytes);
 }
 
-// The PendingReplies were allocated a round trip ago, and have left the cache since.
+// Prefetches the PendingReplies, which were allocated a round trip ago and have left the CPU cache
+// since.
 void RoutedBatch::prefetch_places() const {
   for (const Item& item : items_) {
     const PendingReply* const place = item.recipient.place;
@@ -244,8 +247,9 @@ void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) 
   unfinished_.push_back({i, ending, reply});
 }
 
-// A read that has seen a write which then missed its quorum can run again. The later reads run
-// again with it, because they must not show an older state.
+// Whether the requests from `first` on may run again, because all are reads and no batch follows.
+// That is needed if the first has seen a write which then missed its quorum. The later reads are
+// repeated too, so that they do not show an older state than the first.
 bool RoutedBatch::may_repeat_from(size_t first) const {
   const auto only_reads = [](const Item& item) { return !item.changes && !item.runs_scripts; };
   return !has_successor_ &&
@@ -254,7 +258,8 @@ bool RoutedBatch::may_repeat_from(size_t first) const {
 
 void RoutedBatch::finish(size_t i, std::string_view reply) {
   const Item& item = items_[i];
-  // A script that fails keeps what it has written.
+  // An error means that nothing was written, except for -UNCERTAIN and for a script, which keeps
+  // its writes when it fails.
   const bool refused =
       reply.starts_with('-') && !item.runs_scripts && code_in_reply(reply) != ErrorCode::uncertain;
   WrittenSlots& written = connection_->client().written;
@@ -290,7 +295,7 @@ void RoutedBatch::hand_back(const BatchRun* run, RetryQueue& retries) {
   copies->seal();
 }
 
-// Returns false if no other node could have read the request either.
+// Adds the request to `copies`. Returns false if its encoded form cannot be decoded.
 bool RoutedBatch::copy_request(const Item& item, const BatchRun* run, RequestCopies& copies) {
   if (run != nullptr) {
     copies.add(run->request(item.position));

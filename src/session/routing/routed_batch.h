@@ -1,14 +1,14 @@
 // RoutedBatch has the requests of one connection that go to the same destination together: to a
 // shard of this node, possibly the connection's own, or to another node.
 //
-// The replies return together when the last request has run and the journal and the replicas allow
-// it. Requests for another node are kept only as the message that the Forwarder sends.
+// The replies return together when the last request has run and its changes have committed.
+// Requests for another node are kept only as the message that the Forwarder sends.
 //
 // A request that has not run, or that was certainly not delivered, goes into the RetryQueue. If a
-// batch for an elected leader gets no response, its receipt says which requests those are, and has
-// the replies of the others. Without a receipt, a write that may have arrived is never sent twice:
-// its reply is -UNCERTAIN. The same holds for a script that may have crashed the leader
-// (CompletedScripts).
+// batch for an elected leader gets no response, the Forwarder fetches its *receipt*, which is the
+// replicated record of the replies of the requests that have run (coordinator/election/receipts.h).
+// Without a receipt, a write that may have arrived is never sent twice: its reply is -UNCERTAIN.
+// The same holds for a script that may have crashed the leader (CompletedScripts).
 //
 // Thread: the connection's shard (the origin).
 #pragma once
@@ -64,7 +64,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const Destination& destination() const { return to_; }
   const BatchId& id() const { return id_; }
   bool is_sent() const { return sent_; }
-  // Whether a request names the key. It may also be true if none does.
+  // Whether a request of the batch names the key. Like a Bloom filter, it has false positives.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
   EarlierRequests summary;
   // The Pipeline sets this for a read whose leader is not the destination.
@@ -75,7 +75,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
   // REQUIRES: !is_sent().
   void add(const Request& request, Recipient recipient);
-  // Adds the keys that this batch changes, as far as `reader` may name them.
+  // Adds to `keys` those that this batch changes and that `reader` may name.
   void collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const;
   // Notes that a later batch with writes has ended before this one.
   void note_overtaken() { is_overtaken_ = true; }
@@ -94,7 +94,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool may_publish_messages() const { return may_publish_; }
   // Whether the response may be delayed by a script, in this batch or in an earlier one.
   bool may_wait_for_script() const { return has_scripts_ || id_.previous != 0; }
-  // The receipt then takes the place of the response.
+  // Stores the receipt, from which deliver() then takes the replies instead of from the response.
   void set_receipt(coordinator::RecordedReplies replies) {
     receipt_ = std::make_unique<coordinator::RecordedReplies>(std::move(replies));
   }
@@ -109,8 +109,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool may_have_written() const {
     return summary.has_writes() && unfinished_.size() < items_.size();
   }
-  // Passes the other requests to `retries`, and delivers the refusals of those that it does not
-  // accept. `run` is null if the requests went to another node.
+  // Passes the requests without a final reply to `retries`. One that may not be retried gets its
+  // error as the reply. `run` is null if the requests went to another node.
   void hand_back(const BatchRun* run, RetryQueue& retries);
 
  private:
@@ -133,8 +133,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     std::string_view reply = {};
   };
 
-  // In a large cluster most batches have one request, which fits into the object itself. Any other
-  // batch gets room for a short pipeline at once.
+  // The inline capacity suits a large cluster, where most batches have one request. A batch that
+  // outgrows it reserves the usual size of a short pipeline at once.
   static constexpr size_t kInlineItems = 2, kInlineBytes = 320;
   static constexpr size_t kUsualItems = 16, kUsualBytes = 2560;
   static constexpr size_t kKeyFilterBits = 512;

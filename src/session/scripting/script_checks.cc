@@ -45,7 +45,8 @@ const char* refusal_of_call(const ShardEngine& engine, const Request& script, bo
   if (is_read_only && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
-  // As in Redis, the loss of a replica does not fail a script between two of its writes.
+  // Once a script has written, only a read-only role refuses its further writes. As in Redis, the
+  // loss of a replica does not fail a script between two of its writes.
   if (has_written && !engine.role().is_read_only()) return nullptr;
   const std::string_view forbidden = engine.role().refusal_of(*spec);
   return forbidden.empty() || script.by_internal_client ? nullptr : forbidden.data();

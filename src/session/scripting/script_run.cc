@@ -30,8 +30,8 @@ using runtime::Async;
 
 // A long script yields to other work after each slice of this length.
 constexpr uint64_t kSliceUs = 10'000;
-// The longest first slice. It bounds the work that is undone with a speculation, and in a cluster
-// it is shorter than the leases that the shard must renew.
+// A script runs at most this long before it first yields. The limit bounds the work that is lost if
+// a speculation is undone. In a cluster it also lets the shard renew its leases in time.
 constexpr uint64_t kFirstSliceUs = 200'000;
 
 constexpr const char* kKeyNotAvailable =
@@ -109,7 +109,8 @@ bool ScriptRun::must_lock_first() const {
          !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
 }
 
-// In a cluster a script without keys was not routed, so it gets no key without a lock anyway.
+// In a cluster, a script in database 0 that declares no key does not speculate. It was not routed
+// to any leader, so it must lock every key that it uses anyway.
 bool ScriptRun::needs_speculation() const {
   if (engine_.clustered()) return !request_.keys.empty() || request_.db != 0;
   return engine_.shards() > 1 || engine_.placement().is_changing() ||
@@ -150,12 +151,13 @@ void ScriptRun::begin() {
   const bool must_stay_responsive = (engine_.clustered() && may_wait()) || speculation_ != nullptr;
   slice_end_us_ = began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us())
                                                     : busy_after_us());
-  // An operator who allows larger values also allows the scripts that handle them.
+  // Lua's heap limit grows with proto-max-bulk-len, so that scripts can handle the largest values.
   const auto bulk_bytes_max = static_cast<size_t>(engine_.settings().bulk_bytes_max);
   lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
   thread_ = lua_->begin(script_->function);
   const Args args = request_.args.subspan(kKeyCount + 1);
-  // The request of a script that declares no key may have one by which it was routed.
+  // KEYS comes from the arguments and not from request_.keys, which may have a key that was added
+  // only for routing.
   const auto key_count = object::parse_integer(request_.args[kKeyCount]).value_or(0);
   const Args keys = args.first(static_cast<size_t>(key_count)), others = args.subspan(keys.size());
   if (script_->is_function) {
@@ -202,8 +204,8 @@ void ScriptRun::write_error(std::string_view error) {
   ReplyWriter(reply_, request_.protocol).error(error);
 }
 
-// A cluster runs a request again after -TRYAGAIN, which would repeat the writes and messages of the
-// script. Returns whether it has replaced that reply.
+// If a script that has written or published returns an error such as -TRYAGAIN, this replaces it
+// with -ERR and returns true. The cluster would otherwise retry the script, and repeat its effects.
 bool ScriptRun::prevent_retry() {
   const bool asks = effects_ != Effects::none && asks_for_retry(code_in_reply(reply_.view()));
   if (!asks || !engine_.clustered()) return false;
@@ -294,7 +296,8 @@ void ScriptRun::call(lua_State* lua) {
   push_reply(lua, call_reply_);
 }
 
-// Keys move under the script lock. The declared ones have moved before the script began.
+// Whether the call uses keys that a colocation rule has yet to move. The script then needs the
+// script lock, under which keys move. Its declared keys have normally moved before it began.
 bool ScriptRun::meets_moving_keys(const CommandSpec& spec) {
   const bool meets =
       is_gathered(spec) || std::ranges::any_of(call_keys_, [this](const object::Key& key) {
@@ -324,7 +327,8 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 bool ScriptRun::is_available(const object::Key& key) {
   const coordinator::SlotLockTable& lock_table = engine_.scheduler().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
-  // If this replica is damaged, a transaction finds the key at another one.
+  // A key that cannot be read from disk counts as unavailable. The script then runs as a
+  // transaction, which finds the key at another replica.
   if (engine_.clustered() && !engine_.store().load_blocking(key)) return false;
   if (transaction_ != nullptr) {
     return (transaction_->is_here(key) || transaction_->try_lock_here(key)) &&
@@ -335,7 +339,8 @@ bool ScriptRun::is_available(const object::Key& key) {
   return has_locks() || !may_wait() || !lock_table.closed(key);
 }
 
-// The script was admitted as a whole, so a further key does not wait for the send window.
+// Whether a script in a cluster may use the key at once. It does not check whether the replicas
+// keep up (the send window), because that was checked once for the whole script.
 bool ScriptRun::is_available_without_lock(const object::Key& key) {
   using Certainty = coordinator::Admission::Certainty;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
@@ -356,7 +361,8 @@ bool ScriptRun::is_available_without_lock(const object::Key& key) {
 // Returns whether the command needs locks, so that others see it and the script's other changes as
 // one.
 bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
-  // A speculation can undo only changes of named keys, and cannot wait for other shards or nodes.
+  // A speculation ends at a command without keys that writes or needs other shards or nodes. It can
+  // undo only changes of named keys, and it cannot wait.
   if (speculation_ != nullptr && call_keys_.empty() && spec.keys.empty()) {
     return spec.has(command_flag::kWrite) || spec.changes_unnamed_keys() ||
            (is_about_all(spec) && spec.group.subject != Subject::connection);
@@ -364,13 +370,14 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   if (engine_.clustered()) {
     return is_gathered(spec) && !locked_by_caller_ && transaction_ == nullptr && !is_irrevocable();
   }
-  // A search ends in a later task even on a single shard.
+  // A search counts as using all shards even if there is only one, because it ends in a later task.
   const bool uses_all_shards =
       (engine_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
   return (spec.changes_unnamed_keys() || uses_all_shards) && !has_all_slots();
 }
 
-// A lone node moves a large value at once, but would have to copy it in order to undo that.
+// Whether the call transfers a large value within a speculation on a lone node. The script then
+// takes locks instead, because the speculation would have to copy the value to be able to undo it.
 bool ScriptRun::is_slow_to_undo(const Request& call) const {
   return speculation_ != nullptr && !engine_.clustered() && !call.keys.empty() &&
          transfers_large_value(engine_, call);

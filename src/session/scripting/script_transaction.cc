@@ -33,7 +33,8 @@ void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver
     run->copies_.seal();
     run->request_ = run->copies_.request(0);
   }
-  // It will begin again once it has its locks.
+  // A script that needs locks and has no lasting effects yet is discarded here. It starts again
+  // from the beginning once it has the locks.
   if (run->state_ == State::awaits_keys && !run->is_irrevocable() && !run->locked_by_caller_) {
     run->drop_thread();
   }
@@ -48,7 +49,8 @@ Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Execu
       *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
 }
 
-// Returns the client's reply. A commit that no node has applied is followed by another run.
+// Runs the script and commits it, and returns the client's reply. If the commit is refused, so that
+// nothing has changed, the script runs again.
 Async<std::string> ScriptRun::run_and_commit() {
   using Outcome = TransactionCoordinator::Outcome;
   for (unsigned restarts = 0;; ++restarts) {
@@ -56,7 +58,8 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (busy_) set_busy(false);
     if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
     if (!locked) write_error(error_text(locked.error()));
-    // A lone node unlocks at once. The wait for the journal is left to send_reply().
+    // Only a lone node locks all slots. It unlocks them without awaiting the commit, because
+    // send_reply() waits for the journal.
     if (has_all_slots()) driver_.end(is_irrevocable()).start();
     if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
@@ -119,13 +122,15 @@ bool ScriptRun::call_leaves_shard() const {
 }
 
 Async<runtime::Status> ScriptRun::lock() {
-  // A script that only met a locked key of this shard, or ran for long, need not lock all slots of
-  // a lone node in its next run.
+  // On a lone node, a script that needs another shard is marked, so that its next run locks all
+  // slots from the start. One that only met a locked key or ran for long is not marked.
   const bool is_alone = !engine_.clustered();
   if (is_alone && engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
   has_script_lock_ = is_alone || needs_script_lock();
   const uint16_t stored_db = engine_.databases().stored(db_);
-  // Without a speculation nothing else held a lock, so this is still the script's first turn.
+  // Changes that the script has made without locks join its transaction. It ran without a
+  // speculation only because no other lock was held, so they are still in the current journal
+  // batch.
   const std::optional<uint64_t> mark = std::exchange(unlocked_since_, std::nullopt);
   runtime::Status status = co_await driver_.lock({.keys = request_.keys,
                                                   .any_keys = has_script_lock_,

@@ -18,7 +18,8 @@ using TransactionChanges = std::vector<coordinator::SlotChanges>;
 // Whether the participants release the transaction's locks after they have applied the changes.
 enum class Locks : uint8_t { release, keep };
 
-// The changes of one participant. With intents they stay there, and their batches are empty here.
+// The changes of one participant. In a commit with intents the participant keeps the changes
+// itself, so only their slots are listed here.
 struct Parcel {
   Destination to;
   TransactionChanges changes;

@@ -28,12 +28,12 @@ class DistributedTransaction {
   static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                     bool any_keys = false);
   // Like start(), in a cluster, for MSET, DEL and the other commands that SplitRequest divides.
-  // Such a command changes nothing if it fails for one of its keys,
-  // and is handed to `run_per_key` if it cannot be atomic any more.
+  // Such a command changes nothing if it fails for one of its keys. It is handed to `run_per_key`
+  // if its keys cannot be locked and SplitRequest::must_run_per_key().
   static void start_divisible(ShardEngine& origin, const Request& request,
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
-  // Whether locks can make the read atomic. In a cluster they need a write quorum. Keys that lack
-  // one cannot change, and must still be readable.
+  // Whether the read may lock its keys to be atomic. In a cluster, locks need a write quorum.
+  // Without one the caller reads key by key, which is safe because those keys cannot change either.
   static bool can_lock_for_read(ShardEngine& origin, const Request& request);
 
   DistributedTransaction(ShardEngine& origin, Request request, std::shared_ptr<ReplySink> sink,

@@ -1,10 +1,10 @@
 // KeyLock locks one key, on whichever shard and node leads it, for a series of commands that
 // restore or dump the key in pieces.
 //
-// Other clients wait for this key only. Unless the commands are prepared, each takes effect when it
-// runs, and its reply comes once it has committed and the send windows of all replicas are open.
-// Every successful take() must be followed by release() or abort(), unless the shard shuts down.
-// Thread: the origin shard's.
+// Other clients wait for this key only. If is_prepared(), the commands take effect together at
+// release(). Otherwise each takes effect when it runs, and its reply comes once it has committed
+// and all replicas have room for more changes. Every successful take() must be followed by
+// release() or abort(), unless the shard shuts down. Thread: the origin shard's.
 #pragma once
 
 #include <cstddef>
@@ -39,7 +39,8 @@ class KeyLock {
   // Runs a command under the lock. REQUIRES: args[1] is the key, the arguments stay valid until the
   // reply, and no other command is running.
   Reply run(Args args);
-  // The reply is empty, unless the lock was lost after a change.
+  // Commits and unlocks. The reply is empty on success, and an error if the lock was lost after a
+  // change.
   Reply release();
   bool is_prepared() const { return is_prepared_; }
   // Releases the lock, and discards the changes. REQUIRES: is_prepared().

@@ -13,7 +13,8 @@
 
 namespace quorate::redis {
 
-// Whether the command is one of those, and all members can list the keys of a transaction.
+// Whether the command is one of these four, and all members have a data format in which they can
+// list a transaction's keys.
 bool can_read_keyspace(const ShardEngine& origin, const CommandSpec& spec);
 // Returns the client's reply. REQUIRES: can_read_keyspace(), and no command of the transaction is
 // in flight.

@@ -1,11 +1,11 @@
 // OptimisticRead runs MGET, EXISTS or TOUCH atomically in a cluster, by optimistic concurrency
 // control: it takes locks only after a conflict.
 //
-// It reads all keys with their versions (versioned_reads.h), and then validates the versions. If
-// none has changed, the replies were all true at the moment between the two rounds. If one key has
-// changed, its new reply is kept and a third round validates the others, so one hot key causes no
-// locking. In all other cases the command runs as a DistributedTransaction. Keys that one shard has
-// read in one turn need no validation.
+// A first round of requests reads all keys with their versions (versioned_reads.h), and a second
+// validates the versions. If none has changed, the replies were all true at a moment between the
+// two rounds. If one key has changed, its new reply is kept and a third round validates the others,
+// so one hot key causes no locking. In all other cases the command runs as a
+// DistributedTransaction. Keys that one shard has read at the same instant need no validation.
 //
 // A read that is refused with -TRYAGAIN is retried, for five seconds at most. Thread: the origin,
 // which is the connection's shard. During a round each KeyRead belongs to the shard of its key.

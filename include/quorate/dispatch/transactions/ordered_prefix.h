@@ -26,16 +26,17 @@ using PrefixReplies = runtime::Async<std::vector<std::string>>;
 
 // Whether the request uses only the one key that it names, with the cluster's quorums.
 bool may_join_prefix(const Request& request);
-// Whether it is also a read that any replica can serve.
+// Whether may_join_prefix() is true, and the request is a read that any replica can serve.
 bool may_join_read_prefix(const Request& request);
-// Whether the request may get another reply than this one if it runs by itself.
+// Whether the reply must be discarded, because the request may succeed if it is routed by itself.
 bool needs_own_routing(const Request& request, std::string_view reply);
 
-// Reads the keys with their versions, and validates the versions in a second round.
-// REQUIRES: may_join_read_prefix() for each request, and cluster::kTransactionFormat.
+// Runs reads: one round of requests reads the keys with their versions, and a second validates the
+// versions. REQUIRES: may_join_read_prefix() for each request, and cluster::kTransactionFormat.
 PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests);
-// Runs the requests whose keys are free as a part of a shared transaction. `budget` limits the
-// replies, and may be null. REQUIRES: may_join_prefix() for each request.
+// Runs the requests up to the first locked key in one transaction, which other clients may share
+// (shared_transactions.h). `budget` limits the replies, and may be null. REQUIRES:
+// may_join_prefix() for each request.
 PrefixReplies commit_prefix(ShardEngine& origin, std::span<const Request> requests,
                             std::shared_ptr<ReplyBudget> budget);
 

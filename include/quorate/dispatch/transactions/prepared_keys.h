@@ -36,8 +36,9 @@ class PreparedKeys {
  public:
   using ByName = std::map<std::string, PreparedKey, std::less<>>;
 
-  // Adds the participant's changes from number `listed` on, and returns the next such number. It
-  // returns nothing if the participant has lost the transaction, or does not respond.
+  // Fetches the keys of the participant's changes, except for the first `listed` changes, and
+  // returns how many are listed now. It returns nothing if the participant has lost the
+  // transaction, or does not respond.
   runtime::Async<std::optional<uint64_t>> fetch(ShardEngine& origin, Destination participant,
                                                 uint64_t transaction_id, uint64_t listed);
   const ByName& of(uint16_t db) { return by_database_[db]; }

@@ -1,7 +1,7 @@
 // TransactionCoordinator runs one distributed transaction in a cluster, with two-phase locking and
 // two-phase commit (docs/internals/distributed-transactions.md). The participants are the shards,
-// of any nodes, that lead the slots of the keys. Each request to a participant is called a step
-// (transaction_participant.h).
+// of any nodes, that lead the slots of the keys. Each request to a participant is a *step*, and the
+// participant's state for the transaction is its *branch* (transaction_participant.h).
 //
 //   idle ──> locking ──> running ──> committing ──> ended
 //                           ^────────────┘ commit_round()
@@ -9,12 +9,13 @@
 // - lock() first sends lock requests to all participants at once, and none of them waits. After a
 //   conflict it locks them one by one, in an order that is the same on all nodes, which prevents
 //   deadlocks. A participant refuses if a key stays locked for long, or if it is not certain that
-//   it leads the slot. Then all locks are released and locking starts again, for five seconds
-//   at most.
-// - run() sends commands to a participant, which also locks any further keys that they name. No
-//   other client sees their changes yet.
-// - end() commits with intents (intent_commit.h), or group by group if the transaction is loose
-//   (loose_commit.h). If a step was refused, it aborts instead.
+//   it leads the slot. Then all locks are released and locking starts again, for five seconds at
+//   most.
+// - run() sends commands to a participant, which also locks any further keys that they name. Their
+//   changes are *prepared*: no other client sees them yet.
+// - end() commits with replicated prepare records, the *intents* (intent_commit.h). Where those are
+//   not possible, the transaction is *loose*, and only delivers its changes (loose_commit.h). If a
+//   step was refused, end() aborts instead.
 //
 // The locks are leases: the transaction coordinator renews them every second, or the participants
 // would release them. The object must outlive its coroutines. Thread: the origin, which is the
@@ -84,8 +85,8 @@ class TransactionCoordinator {
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
-  // Locks the keys that are free, instead of lock() or after it. The result has the state of each
-  // key for which that is not LockState::locked, by Key::id(). REQUIRES:
+  // Locks those keys that are free, without waiting. It may replace or follow lock(). The result
+  // has the keys whose state is not LockState::locked, by Key::id(). REQUIRES:
   // ClusterView::may_discard_writes().
   using LockStates = boost::unordered_flat_map<uint64_t, LockState>;
   runtime::Async<LockStates> try_lock();
@@ -99,36 +100,39 @@ class TransactionCoordinator {
   // Locks one more key of the origin shard, unless that would have to wait.
   bool try_lock_here(const object::Key& key);
 
-  // These two enclose commands that run directly on the origin shard, within one turn and without
-  // run(). Their changes are prepared like any others. `request_origin` is Request::origin.
+  // These two enclose commands that run directly on the origin shard, without run() and without
+  // yielding to the event loop. Their changes are prepared like any others. `request_origin` is
+  // Request::origin.
   void begin_prepare(uint64_t request_origin);
   void end_prepare();
-  // The next commit publishes these messages, and records this receipt in the group of the first
-  // key.
+  // What the next commit does besides changing keys: it publishes messages, and records the reply
+  // for the deduplication of retries (a receipt) in the group of the first key.
   DecisionEffects& decision() { return decision_; }
   // Returns the keys with prepared changes, or null if the transaction cannot commit any more.
   // REQUIRES: no run() is in flight.
   runtime::Async<PreparedKeys*> prepared_keys();
   // Returns what the last call of prepared_keys() has listed.
   PreparedKeys& listed_keys() { return prepared_keys_; }
-  // Whether flushes and large values can be parts of the commit. That is not so if the transaction
-  // is loose, or while a member has an older data format. REQUIRES: locking has begun.
+  // Whether flushes and large values can be prepared too, so that the whole transaction commits at
+  // its end. That is not so if the transaction is loose, or while a member has an older data
+  // format. REQUIRES: locking has begun.
   bool commits_once() const { return commits_once_; }
   // Adds a flush of the databases, and discards the changes that were prepared in them. Returns the
   // error reply, or an empty text. REQUIRES: commits_once(), and no run() is in flight.
   runtime::Async<std::string> flush(std::vector<uint16_t> databases);
-  // Drops the search indexes, if a flush has made that due. The commit does so, too.
+  // Drops the search indexes if the transaction has flushed database 0. The commit calls this too.
   runtime::Async<void> drop_flushed_indexes();
   // Whether commit_round() has anything to commit.
   bool has_uncommitted_effects() const { return has_changes() || decision_.receipt; }
-  // Commits the changes prepared so far, and keeps the locks. Returns false if it aborts instead.
-  // A failure afterwards leaves the transaction half done, so it is only for callers that write
-  // nothing more, that complete their work after a failure, or that lack commits_once().
+  // Commits the changes prepared so far, and keeps the locks. Returns false if it aborts instead. A
+  // later failure would leave the transaction half done. So call it only if nothing more is
+  // written, if the caller completes its work after a failure, or if commits_once() is false.
   // REQUIRES: no run() is in flight.
   runtime::Async<bool> commit_round();
   // While this is off, run() skips the prepare phase, and changes take effect at once.
   void set_prepares(bool on) { prepares_ = on; }
-  // The commit waits for no sync, because a power cut may undo it in only some groups.
+  // Lets the commit skip the fsyncs between its phases. The caller accepts that a power cut may
+  // then undo the transaction in only some groups.
   void skip_syncs() { may_skip_syncs_ = true; }
   uint64_t id() const { return id_.transaction; }
 
@@ -157,11 +161,12 @@ class TransactionCoordinator {
   enum class Effects : uint8_t { none, irrevocable, unknown };
   struct Participant {
     Destination at;
-    // It was sent a step, and its branch has not been released.
+    // Whether it was sent a step, and has not been told to release its locks since.
     bool contacted = false;
     std::vector<object::Key> keys = {};  // the keys that the lock phase locks there
     TransactionChanges changes = {};     // prepared there and not yet committed
-    // How many of `changes`, and of the participant's own list of them, prepared_keys_ covers.
+    // How much prepared_keys_ already covers: the number of entries of `changes`, and the number of
+    // changes in the participant's own list.
     size_t listed_slots = 0;
     uint64_t listed_changes = 0;
 

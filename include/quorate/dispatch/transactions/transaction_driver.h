@@ -25,17 +25,20 @@ class TransactionDriver {
   using Outcome = TransactionCoordinator::Outcome;
   struct Options {
     std::span<const object::Key> keys;  // They must stay valid until lock() ends.
-    // The commands may use other keys too, so it locks all slots, or the cluster's script lock.
+    // Whether the commands may use other keys too. A lone node then locks all slots, and a cluster
+    // takes its script lock.
     bool any_keys = false;
     bool is_long = false;  // It will take many turns.
-    // Without `is_atomic` a crash of a lone node keeps a prefix of the commands. With `restores` it
-    // removes the only key instead, if that has just some pieces of DYN.RESTORE.
+    // Without `is_atomic`, a crash of a lone node may keep a prefix of the commands. With
+    // `restores`, the node then removes the key if it has only some pieces of DYN.RESTORE.
     bool is_atomic = true, restores = false;
     // If set, locking fails unless the disks and replicas can accept the writes of this request.
     const Request* request = nullptr;
-    // The ChangeLog::mark() of earlier changes of this turn that belong to the transaction.
+    // If set, the changes since this ChangeLog::mark() become a part of the transaction. They must
+    // be in the current journal batch.
     std::optional<uint64_t> changes_since = {};
-    // If set, it uses two-phase commit even if the node has meanwhile become a lone one.
+    // See TransactionCoordinator::stop_locking_if(). If it is set, two-phase commit is used even if
+    // the node has meanwhile become a lone one.
     TransactionCoordinator::IsFinal stop_locking_if = nullptr;
   };
 
@@ -45,12 +48,14 @@ class TransactionDriver {
 
   // On failure nothing is locked, and the error is the text of the client's reply.
   runtime::Async<runtime::Status> lock(Options options);
-  // Uses the locks of an enclosing transaction instead. It is null if that has locked all slots.
+  // Uses the locks of an enclosing transaction instead of lock(). `outer` is null if that
+  // transaction has locked all slots of a lone node.
   void join(std::shared_ptr<TransactionCoordinator> outer) { transaction_ = std::move(outer); }
   bool is_locked() const { return slots_ != nullptr || transaction_ != nullptr; }
-  // It is null on a lone node.
+  // Returns null on a lone node.
   const std::shared_ptr<TransactionCoordinator>& two_phase() const { return transaction_; }
-  // Lets other clients use the other keys of the slots, as they always may in a cluster.
+  // Narrows the locks of a lone node from whole slots to the keys. A cluster locks only keys
+  // anyway.
   void keep_keys() const;
 
   // A target is where a batch of commands runs. On a lone node it is a shard number. In a cluster
@@ -67,8 +72,8 @@ class TransactionDriver {
   bool has_sent_script() const { return has_sent_script_; }
 
   // Commits and unlocks, and ends when the client may get its reply
-  // (TransactionCoordinator::end()). A lone node that has locked all slots does not track changes,
-  // and needs `may_have_written`.
+  // (TransactionCoordinator::end()). If a lone node has locked all slots, it does not track
+  // changes, so `may_have_written` must say whether to wait for the journal.
   runtime::Async<Outcome> end(bool may_have_written = false);
   // These call the TransactionCoordinator, if there is one. After refuse_commit(), end() aborts.
   void refuse_commit() const;

@@ -1,10 +1,11 @@
 // TransactionParticipant is this shard's side of distributed transactions in a cluster: it locks
 // keys and runs commands for transaction coordinators (transaction_coordinator.h).
 //
-// The state of one transaction on this shard is its branch, and each request from the transaction
-// coordinator is a step. A step first locks its keys and then prepares its commands: it runs them,
-// keeps their changes, and rolls them back in the same turn. So nothing is visible before the
-// commit. Then IntentParticipant commits the changes. Those of a loose transaction go to the
+// The state of one transaction on this shard is its *branch*, and each request from the transaction
+// coordinator is a *step*. A step first locks its keys and then prepares its commands: it runs
+// them, keeps their changes, and rolls them back before any other command runs. So nothing is
+// visible before the commit. Then IntentParticipant commits the changes through replicated prepare
+// records, the *intents*. A *loose* transaction has none (loose_commit.h): its changes go to the
 // transaction coordinator, and a commit step brings them back. The keys stay locked until the
 // branch ends. Other keys of the same slots are not locked.
 //
@@ -20,9 +21,9 @@
 // the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
 //
 // The participant aborts a branch by itself when the node of the transaction coordinator seems to
-// be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. It also
-// does when a term ends in which the branch has locks. Later steps are refused. If the transaction
-// had committed by then, its intents still have the changes.
+// be down, has restarted, or sends other messages but no step for kLockLeaseUs. It also does when a
+// term ends in which the branch has locks. Later steps are refused. If the transaction had
+// committed by then, its intents still have the changes.
 //
 // Decoding validates all input. Thread: the shard's.
 #pragma once
@@ -54,7 +55,8 @@ class TransactionStep;
 struct TransactionBranch;
 
 // The response to PeerService::transaction_try_lock has one of these for each key, after the
-// outcome. Only the transaction coordinator uses the last.
+// outcome. `unreachable` is never sent: the transaction coordinator uses it if there is no
+// response.
 enum class LockState : uint8_t { locked, has_blocked_clients, busy, unreachable };
 
 class TransactionParticipant {
@@ -64,9 +66,8 @@ class TransactionParticipant {
   // How long a branch keeps its locks after its transaction coordinator is found to be gone.
   static constexpr uint64_t kTakeoverGraceUs = 300'000;
 
-  // The error text of a step that did not get a lock.
-  // Nodes of different releases compare this text.
-  // In a response, only this message tells ErrorCode::locked from other refusals.
+  // The error text of a step that did not get a lock. It must not change, because the transaction
+  // coordinator, which may run another release, recognizes ErrorCode::locked only by this text.
   static constexpr std::string_view kLockedByOthers = "other operations hold the keys";
 
   // ---- the flags of a step
@@ -74,7 +75,7 @@ class TransactionParticipant {
   // End the branch and unlock its keys after the commands have run.
   static constexpr uint8_t kEndBranch = 1;
   // Take the script lock. Scripts that use undeclared keys cannot lock them in order, so they run
-  // one at a time, under a lock that the leader of slot 0 keeps. Implies the long wait.
+  // one at a time, under a lock that the leader of slot 0 keeps. It implies kLongWait.
   static constexpr uint8_t kTakeScriptLock = 2;
   // Wait much longer than kLockWaitUs for locks, as the holder of the script lock does.
   static constexpr uint8_t kLongWait = 4;
@@ -131,17 +132,18 @@ class TransactionParticipant {
   bool has_locked(uint64_t transaction_id, const object::Key& key) const;
   // Locks one more key for the transaction without a step, unless that would have to wait.
   bool try_lock(uint64_t transaction_id, const object::Key& key);
-  // These two enclose commands that the transaction runs directly on this shard, within one turn
-  // and without a step. end_prepare() rolls their changes back and returns them. `origin` is
-  // Request::origin.
+  // These two enclose commands that the transaction runs directly on this shard, without a step and
+  // without yielding to the event loop. end_prepare() rolls their changes back and returns them.
+  // `origin` is Request::origin.
   void begin_prepare(uint64_t transaction_id, uint64_t origin);
   TransactionChanges end_prepare(uint64_t transaction_id);
-  // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
-  // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
+  // Ends the branches whose transaction coordinator is gone or whose slots have moved, and starts
+  // the recovery of interrupted commits. Call it when the cluster view has changed; a timer also
+  // calls it.
   void check_branches();
-  // Call this before the node hands slots over to a new leader. It returns the slots that must not
-  // be handed over yet: those of loose branches that have prepared changes and have lost a slot.
-  // The new leader must find these changes here, unless they are aborted.
+  // Returns the slots that must not be handed over to a new leader yet. These are all slots of each
+  // loose branch that has prepared changes and a slot that this node no longer leads. The new
+  // leader must find those changes here, unless they are aborted.
   object::SlotSet before_handover();
   // Whether a branch is writing a large value in pieces.
   bool is_writing_large_value() const;
@@ -156,7 +158,8 @@ class TransactionParticipant {
 
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(Branch& branch, std::span<const object::Key> keys);
-  // REQUIRES: the branch has arrived, and no step of it is locking.
+  // Locks the key unless that would have to wait. REQUIRES: Branch::arrived, and no step of the
+  // branch is locking.
   bool lock_if_free(Branch& branch, const object::Key& key);
   bool is_abandoned(const Branch& branch, uint64_t now_us);
   void end_abandoned_branch(uint64_t transaction_id);
@@ -174,8 +177,8 @@ class TransactionParticipant {
   const std::unique_ptr<SharedTransactions> shared_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Branch>> branches_;  // by transaction id
   std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
-  // The kNoWait steps that are still being admitted, by SlotLockTable::id_of() of their keys. Such
-  // a step is refused when another one locks one of its keys.
+  // The kNoWait steps whose keys still wait for Admission, by SlotLockTable::id_of() of those keys.
+  // Such a step is refused when another one locks one of its keys.
   boost::unordered_flat_map<uint64_t, TransactionStep*> no_wait_steps_;
   // For each node, the incarnation that last began a transaction here.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;

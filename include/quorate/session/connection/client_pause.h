@@ -1,8 +1,9 @@
-// ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, for the barrier of a
-// snapshot, for a query that writes would starve, and for backpressure.
+// ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, while a snapshot fixes its
+// point in time, for a query that writes would starve, and for backpressure.
 //
-// A cluster stores a CLIENT PAUSE among its shared definitions (StoredPause). A node that starts or
-// returns fetches those before it runs a command on data (definition_refresh.h).
+// A cluster stores a CLIENT PAUSE with the definitions that its nodes share, such as ACL users
+// (StoredPause). A node that starts or returns fetches those before it runs a command on data
+// (definition_refresh.h).
 //
 // Backpressure applies while the checkpoint of any shard lags behind its journal, or while a shard
 // without a disk waits for the sweep of its tombstones. It pauses writes on all shards, because any
@@ -27,7 +28,8 @@
 
 namespace quorate::redis {
 
-// A CLIENT PAUSE as a text of TextKind::directive. No directive has its name.
+// A CLIENT PAUSE as the cluster stores it: like a configuration directive (TextKind::directive),
+// under a name that no real directive has.
 struct StoredPause {
   static constexpr const char* kName = "client-pause";
 
@@ -41,7 +43,8 @@ struct StoredPause {
 
 class ClientPause {
  public:
-  // The last argument of a CLIENT PAUSE from another node that does not wait for writes.
+  // A node appends this argument to a CLIENT PAUSE that it forwards, if the receiver is not to wait
+  // for the writes in flight.
   static constexpr std::string_view kWithoutDrain = "NOWAIT";
   // Nodes send `CLIENT PAUSE QUERY <id> <1 or 0>` for set_by_query().
   static constexpr std::string_view kByQuery = "QUERY";
@@ -60,13 +63,14 @@ class ClientPause {
   void follow(const cluster::ClusterView& view);
   // Whether the last view has a StoredPause, even if that has ended.
   bool is_stored() const { return !stored_.value.empty(); }
-  // Pauses all commands while the barrier of a snapshot lasts.
+  // Pauses all commands while a snapshot fixes its point in time.
   void set_by_snapshot(bool paused);
   // Pauses the writes on all shards for the query with this id, for at most kQueryPauseUs. It does
   // not wait for other shards or nodes, nor for the writes in flight.
   enum class Reach : uint8_t { node, cluster };
   void set_by_query(int64_t query, bool paused, Reach reach);
-  // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
+  // Tells all shards when this shard begins or ceases to need backpressure. It is called in every
+  // pass of the event loop.
   void check_backlog(bool waits_for_sweep);
 
   // Whether a command must wait now.

@@ -54,7 +54,8 @@ class Connection : public runtime::StreamHandler,
   virtual void release_idle_memory() { replies_.ready().release_idle(); }
 
   void close();
-  // Whether close() has been called, or the stream has reported its end, which is is_closed().
+  // is_closed() is true once the stream has reported its end. is_closing() is also true between
+  // close() and that report.
   bool is_closing() const { return state_ != State::open; }
   bool is_closed() const { return state_ == State::closed; }
   // See ConnectedClients::pin().
@@ -62,7 +63,7 @@ class Connection : public runtime::StreamHandler,
 
   // ---- replies
 
-  // Runs the request on this shard at once. REQUIRES: its keys are ready.
+  // Runs the request on this shard at once. REQUIRES: its keys are in memory and not locked.
   void run_here(const Request& request, OutputBuffer& out);
   void run_here(const Request& request) { run_here(request, replies_.tail()); }
   void reply_error(std::string_view text) {
@@ -92,7 +93,8 @@ class Connection : public runtime::StreamHandler,
   void send_from(std::move_only_function<bool(OutputBuffer&)> more);
   // Sends the replies that are ready. It is called once for each entry in Shared::to_flush.
   void end_turn();
-  // Enforces the hard limits and the soft output limit.
+  // Disconnects the client if it exceeds a hard limit, or has exceeded the soft output limit for
+  // too long.
   void enforce_output_limit();
 
   // ---- holding later requests back
@@ -108,8 +110,8 @@ class Connection : public runtime::StreamHandler,
   bool is_paused() const { return blocked_ == Blocked::by_pause; }
   // Says when to send messages that are pushed before a deferred reply is complete.
   enum class Messages : uint8_t { at_once, behind_reply };
-  // Both block the connection until their result, which keeps it alive, gets the reply of the
-  // current request.
+  // Both defer the reply to the current request, and block the connection. Passing the reply to the
+  // returned object unblocks it. That object keeps the connection alive.
   Finish defer(Messages messages = Messages::at_once);
   std::shared_ptr<ReplySink> defer_to_sink();
   // Reports that a blocking pop or WAIT has ended without what it waited for. If the client has
@@ -124,12 +126,12 @@ class Connection : public runtime::StreamHandler,
   Connection(ShardEngine& engine, Shared& shared, std::unique_ptr<runtime::Stream> stream);
 
   runtime::Stream& stream() { return *stream_; }
-  // Whether anything is left to do once all pending replies are complete.
+  // Whether resume() has work to do once all pending replies are complete.
   virtual bool has_waiting_input() const = 0;
   // Runs the waiting requests, and resumes reading if it may.
   virtual void resume() = 0;
   void resume_later();
-  // The requests of an input run between these two calls.
+  // These two calls enclose the running of a series of parsed requests.
   void begin_requests() { is_running_ = true; }
   void end_requests();
   bool is_running() const { return is_running_; }

@@ -2,8 +2,8 @@
 // maxmemory-clients, and counts the connection's memory. The Connection acts on the answers.
 //
 // Internal clients have no limits, and the output of Redis replicas is limited by
-// ConnectedReplicas. Clients with CLIENT NO-EVICT do not count towards maxmemory-clients either.
-// Thread: the shard's. Source: Redis 7.2 client eviction.
+// ConnectedReplicas. Clients with CLIENT NO-EVICT are exempt from maxmemory-clients. Thread: the
+// shard's. Source: Redis 7.2 client eviction.
 #pragma once
 
 #include <atomic>

@@ -2,9 +2,9 @@
 // functions, indexes and directives that a majority has changed meanwhile
 // (docs/internals/consensus.md, "Shared definitions").
 //
-// A node was away if it has just started, was paused, was suspected by others, or has lacked a
-// majority. No client waits while it still lacks one, so that an operator can log in there.
-// Thread: the shard's.
+// A node was away if it has just started, its process was stalled, others suspected it, or it could
+// not reach a majority. No client waits while the node still cannot reach one, so that an operator
+// can log in there. Thread: the shard's.
 #pragma once
 
 #include <cstdint>

@@ -3,8 +3,9 @@
 // control").
 //
 // While the budget is exceeded, a connection with more than an equal share starts no request until
-// it has its replies. A connection without a request in flight can always start one. Replies do not
-// count, because a client may write a whole pipeline before it reads. Thread: the shard's.
+// it has its replies. A connection without a request in flight can always start one. Unread replies
+// do not count against the budget, because a client may write a whole pipeline before it reads.
+// Thread: the shard's.
 #pragma once
 
 #include <algorithm>
@@ -32,7 +33,7 @@ class FlightBudget {
       bytes_ += bytes;
       budget_.bytes_ += bytes;
     }
-    // It ignores the bytes that clear() has removed already.
+    // Bytes that clear() has already removed are not subtracted again.
     void remove(size_t bytes) {
       bytes = std::min(bytes, bytes_);
       bytes_ -= bytes;

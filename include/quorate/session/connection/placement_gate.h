@@ -1,5 +1,6 @@
-// PlacementGate holds the requests of a shard's sessions back while a change of the colocation
-// rules moves their keys (docs/internals/colocation.md).
+// PlacementGate holds the requests of a shard's sessions back while their keys move to other slots.
+// Keys move when the colocation rules change, which are patterns that make keys share a slot
+// (docs/internals/colocation.md).
 //
 // Thread: the shard's.
 #pragma once
@@ -20,13 +21,14 @@ class PlacementGate {
   PlacementGate(ShardEngine& engine, Connection::Shared& connections)
       : engine_(engine), connections_(connections) {}
 
-  // Returns nothing if the request may run. Otherwise it has an error as its reply, or the session
-  // is blocked and must offer it again. `uses_any_keys` is for an EXEC that may use unnamed keys.
+  // Returns nothing if the request may run. It returns `go_on` after it has replied with an error,
+  // and `stop` after it has blocked the session, which must dispatch the request again later.
+  // `uses_any_keys` is for an EXEC that may use keys that it does not name.
   std::optional<Dispatch> intercept(Connection& connection, const Request& request,
                                     bool uses_any_keys = false);
   // Applies a new state of the rules to the shard and its sessions. `has_served` is false for a
   // node that has just started or joined, and so does not know which steps of the change it has
-  // already confirmed. REQUIRES: no request has been parsed, and is yet to run.
+  // already confirmed. REQUIRES: all parsed requests have run.
   void follow(const cluster::Colocation& state, bool has_served);
   bool holds(uint64_t client_id) const { return held_.contains(client_id); }
 
@@ -37,7 +39,8 @@ class PlacementGate {
 
   ShardEngine& engine_;
   Connection::Shared& connections_;
-  // By client: nothing while it is held, and then the result for its request in the present state.
+  // The held clients, by id. The value is empty while a client waits, and then has the result of
+  // moving its request's keys.
   std::map<uint64_t, std::optional<runtime::Status>> held_;
 };
 

@@ -34,7 +34,8 @@ class ReplyQueue {
   size_t pending_count() const { return pending_.size(); }
   // How many pending replies have left the queue so far.
   uint64_t completed_count() const { return completed_; }
-  // The size of the complete replies that wait behind an incomplete one, as last counted.
+  // The size of the complete replies that wait behind an incomplete one, as of the last complete()
+  // or count_tail().
   size_t pending_bytes() const { return pending_bytes_; }
 
   // While the queue is muted, new replies are discarded (CLIENT REPLY OFF and SKIP).

@@ -1,13 +1,13 @@
-// TurnInput collects the requests that the connections of a shard read in one turn, and runs them
-// together.
+// TurnInput collects the requests that the connections of a shard read in one turn (pass of the
+// event loop), and runs them together.
 //
-// Each read is parsed at once, and the table cells of its keys are prefetched. The requests run
-// when the turn ends or the batch is full. So the cache misses of many connections with one request
-// each overlap, just like those of one pipeline. The requests of one connection keep their order,
-// and connections run in the order of their reads.
+// Each read is parsed at once, and the hash table cells of its keys are prefetched. The requests
+// run when the turn ends or the batch is full. So the cache misses of many connections with one
+// request each overlap, just like those of one pipeline. The requests of one connection keep their
+// order, and connections run in the order of their reads.
 //
 // Thread: the shard's. A session that closes must call run() first if it has read in this turn,
-// because it is referenced here. See ARCHITECTURE.md.
+// because TurnInput points to it. See ARCHITECTURE.md.
 #pragma once
 
 #include <span>
@@ -46,7 +46,8 @@ class TurnInput {
   // Runs all collected requests, and returns the rest of each read to its reader.
   void run();
 
-  // Runs the collected requests and returns the empty batch, for input that a session has buffered.
+  // Runs the collected requests, and returns the emptied batch. A session uses that batch to parse
+  // input from its own buffer.
   RequestBatch& batch();
   // Prefetches the entries of the batch's keys, whose cells were prefetched before, and then the
   // elements that the requests name.

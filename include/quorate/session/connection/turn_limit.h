@@ -1,5 +1,6 @@
-// TurnLimit keeps the journal batch of a turn small. Once the batch has kBytes, further writes wait
-// for a later turn, in the order of their arrival.
+// TurnLimit limits how much a shard writes to its journal in one turn (pass of the event loop).
+// Once the turn's journal batch has kBytes, further writes wait for a later turn, in the order of
+// their arrival.
 //
 // It counts the journal and not the requests, because a short request such as COPY may write a long
 // record. A single command, script or transaction is never interrupted. Thread: the shard's.
@@ -17,7 +18,7 @@ class TurnLimit {
  public:
   static constexpr uint64_t kBytes = 4 << 20;
 
-  // REQUIRES: both outlive it, and the loop runs no task after its end.
+  // REQUIRES: both outlive this object, and the loop runs no task after this object is destroyed.
   TurnLimit(runtime::Loop& loop, const storage::ChangeLog& log) : loop_(loop), log_(log) {}
 
   // Whether a write may start now.
@@ -34,8 +35,8 @@ class TurnLimit {
 
   runtime::Loop& loop_;
   const storage::ChangeLog& log_;
-  // The ChangeLog::mark() at which the turn is full. It is 0 until the waiting writes are resumed,
-  // so that new ones cannot overtake them.
+  // The ChangeLog::mark() at which the turn is full. It is 0 while writes wait, so that new ones
+  // cannot overtake them.
   uint64_t full_at_ = log_.mark() + kBytes;
   std::deque<runtime::Task> waiting_;  // A call of resume() is posted unless it is empty.
 };

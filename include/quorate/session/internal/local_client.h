@@ -54,8 +54,8 @@ class LocalClient : public runtime::Stream {
   std::function<void(runtime::Task)> loop_poster();
 
  private:
-  // Is called when all requests have been sent, and again when all have their replies. It need not
-  // add any.
+  // Adds the next requests, if there are any. It is called when all earlier requests have been
+  // sent, and again when all have their replies.
   virtual void make_requests() = 0;
   virtual void replied(std::string_view reply) = 0;
   virtual void closed() = 0;

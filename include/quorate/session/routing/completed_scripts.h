@@ -1,6 +1,6 @@
 // CompletedScripts remembers the scripts and functions that have completed on another node for a
-// client of this shard. Any other script may be what has crashed its leader, so it is not sent to
-// the next one. Thread: the shard's.
+// client of this shard. If a leader fails while it has a script, only such a script is sent to the
+// next leader. An unknown one may have caused the crash. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_set.hpp>

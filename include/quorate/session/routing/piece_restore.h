@@ -29,7 +29,8 @@ class PieceRestore {
   // `words` are the arguments of DYN.RESTORE or, for the only piece, of RESTORE. REQUIRES: the
   // restore has not ended, and the previous piece has its reply.
   KeyLock::Reply write(std::vector<std::string> words, bool last);
-  // Removes the pieces so far. Returns `reply`, unless the lock was lost. REQUIRES: as for write().
+  // Removes the pieces written so far, and releases the lock. Returns `reply`, or an error if the
+  // lock was lost. REQUIRES: as for write().
   KeyLock::Reply abort(std::string reply);
 
  private:

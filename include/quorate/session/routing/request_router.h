@@ -1,10 +1,10 @@
-// RequestRouter locates the requests of one connection, and starts each in the cheapest way that
-// keeps their order.
+// RequestRouter finds out where the requests of one connection must run, and starts each in the
+// cheapest way that keeps their order.
 //
-// A request runs at once if its keys are ready on this shard, which in a cluster applies only to
-// reads. A request with one destination goes into the Pipeline, or into a PipelineSegment if the
-// destinations keep changing. A request with several destinations runs alone: it waits for all
-// earlier replies, and blocks the connection.
+// A request runs at once if its keys are in memory and unlocked on this shard, which in a cluster
+// applies only to reads. A request with one destination goes into the Pipeline, or into a
+// PipelineSegment if the destinations keep changing. A request with several destinations runs
+// *alone*: it waits for all earlier replies, and blocks the connection.
 //
 // Ownership: a member of the connection's RequestPath. Thread: the shard's.
 #pragma once
@@ -32,10 +32,10 @@ class RequestRouter {
 
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
   Dispatch run_in_cluster(const Request& request);
-  // The same for a node that is in no cluster.
+  // Runs or routes a request with keys on a node that is in no cluster.
   Dispatch run_on_lone_node(const Request& request);
-  // Sends a script that declares no key to the single leader, where it can use any key without
-  // locks. REQUIRES: ClusterView::has_one_leader().
+  // Sends a script that declares no key to the node that leads all slots, where it can use any key
+  // without locks. REQUIRES: ClusterView::has_one_leader().
   Dispatch send_keyless_script(const Request& request);
   // Runs the request as a distributed transaction, and blocks the connection until its reply
   // arrives. With `any_keys` it may use keys that it does not name. REQUIRES: no reply is pending.
@@ -45,11 +45,13 @@ class RequestRouter {
   void send(const Request& request, std::shared_ptr<ReplySink> sink);
   // Whether the command is a PUBLISH or SPUBLISH whose reply counts the subscribers of all nodes.
   bool counts_receivers(const CommandSpec& spec) const;
-  // Runs such a command on all nodes. It waits for earlier replies, except those of its own kind.
+  // Runs a command for which counts_receivers() is true. It waits for all earlier replies, except
+  // those of other such commands.
   Dispatch publish(const Request& request);
   // Sends the batches, or starts the segment, that have been filled.
   void flush();
-  // Drops those instead, and aborts an unfinished DYN.RESTORE, because the connection has closed.
+  // Drops the unsent batches and segment, and aborts an unfinished DYN.RESTORE. It is called when
+  // the connection has closed.
   void drop();
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool is_paused() const;

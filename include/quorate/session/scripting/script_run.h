@@ -6,10 +6,11 @@
 // or all keys, or if it runs for long. It then starts again as a distributed transaction.
 //
 // On a lone node that transaction locks all slots of the process (SlotLock), and its commands run
-// on the owners of their keys (LockedCommands). In a cluster it locks the declared keys on
-// their nodes (TransactionCoordinator), and each other key when it is first used. Two scripts with
-// undeclared keys could deadlock, so they run one at a time, under a cluster-wide script lock.
-// Later runs of a script that has left its shard lock from the start, unless they have a hash tag.
+// on the owners of their keys (LockedCommands). In a cluster it locks the declared keys on their
+// nodes (TransactionCoordinator), and each other key when it is first used. Two scripts with
+// undeclared keys could deadlock, so they run one at a time, under a cluster-wide script lock. Once
+// a script has needed keys of another shard, its later runs lock from the start, unless their first
+// key has a hash tag.
 //
 // A long script yields regularly, so that SCRIPT KILL can run. Once it exceeds
 // busy-reply-threshold, other clients get -BUSY.
@@ -155,7 +156,8 @@ class ScriptRun final : public ScriptServer {
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
-  // The ChangeLog::mark() at which it began, if it has written before it needed its locks.
+  // The ChangeLog::mark() at which the script began, if it then ran without locks and has had to
+  // wait. The changes since then belong to its transaction.
   std::optional<uint64_t> unlocked_since_;
   TransactionDriver driver_{engine_};
   const std::shared_ptr<TransactionCoordinator>& transaction_ = driver_.two_phase();

@@ -79,8 +79,8 @@ AutomaticRules::Rules AutomaticRules::rules_for_queues() {
   return rules;
 }
 
-// Whether the keys with the prefix would fit on one shard. Their size is estimated from the first
-// key of each slot, because they are still spread over all slots.
+// Whether the keys with the prefix are small enough to share one slot. They are still spread over
+// all slots, so their size is estimated from the first key of each slot.
 bool AutomaticRules::is_small(const std::string& prefix) {
   storage::ShardStore& store = engine_.store();
   if (!store.table().has_database(0)) return true;

@@ -49,7 +49,8 @@ KeyMover::KeyMover(ShardEngine& engine) : engine_(engine) {
        [this](std::span<const object::Key> keys) { return prepare(keys, Caller::script); }});
 }
 
-// A running script keeps using the old slots until all members have drained their requests.
+// A client's request waits until keys begin to move. A running script waits only while the old
+// slots are sealed, because before that it may still use them.
 bool KeyMover::must_wait(Caller caller) const {
   const KeyPlacement& placement = engine_.placement();
   return caller == Caller::script ? placement.is_sealed() : placement.phase() < Phase::moving;
@@ -171,7 +172,8 @@ Async<Status> KeyMover::sweep() {
     cursor = *next;
     if (!status) co_return status;
     if (cursor != 0) continue;
-    // Finish an interrupted move, whose record remains even if all of its keys have expired.
+    // Finally complete any interrupted move. Its record must be removed even if all its keys have
+    // expired.
     co_return co_await complete_interrupted_move(engine_, Caller::client);
   }
   co_return Status();  // Another node has completed the change.

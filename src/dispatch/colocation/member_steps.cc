@@ -39,7 +39,8 @@ Async<void> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) 
 
 }  // namespace
 
-// Confirms a step only if the sender knows as many members, or it may have left out a new one.
+// A step is confirmed only if the sender knows as many members as this node. Otherwise the sender
+// may have left out a new member.
 void MemberSteps::serve(cluster::PeerCalls& calls) {
   calls.serve<MemberStepRequest>([this](const object::NodeId&, const auto& request, auto reply) {
     auto state = Colocation::decode(request.state);
@@ -67,8 +68,8 @@ Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
       2 * missing < std::min<int64_t>(view.quorum().replicas, std::ssize(view.members()));
 }
 
-// A drain always stores the state first. Gossip may have brought it without storing it, and a node
-// must still refuse the old slots after a crash.
+// The state is stored on disk if it is new, and always for a drain. Gossip may have brought it
+// without storing it, and the node must still refuse the old slots after a crash.
 Async<bool> MemberSteps::take_on_node(MemberStep step, Colocation state) {
   if (step == MemberStep::drain || state.version() > engine_.placement().state().version()) {
     const runtime::Future<runtime::Status> storing(engine_.loop());
@@ -104,8 +105,8 @@ Async<bool> MemberSteps::take_on_shard(MemberStep step, uint64_t version) {
   co_return co_await seal();
 }
 
-// Refuses further requests for the old slots, and waits for those that still hold locks. The drain
-// has missed the requests of connections that have closed.
+// Refuses further requests for the old slots, and waits for those that still hold locks. Such
+// requests can remain after the drain, which does not see connections that have closed.
 Async<bool> MemberSteps::seal() {
   engine_.placement().advance_to(KeyPlacement::Phase::sealed);
   if (engine_.clustered()) {
@@ -123,7 +124,8 @@ Async<bool> MemberSteps::seal() {
 }
 
 // Whether all writes to the old slots have reached their replicas, so that no late one can bring a
-// moved key back. `last_turn` is set once no transaction can write there any more.
+// moved key back. Once no transaction can write there any more, `last_turn` is set to the last turn
+// (unit of replication) that must arrive.
 bool MemberSteps::has_settled_old_slots(std::optional<uint64_t>& last_turn) const {
   const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
   const auto is_obsolete = [this](const object::Key& key) {

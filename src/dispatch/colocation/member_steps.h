@@ -21,8 +21,9 @@ class MemberSteps {
       : engine_(engine), drain_(std::move(drain)) {}
 
   void serve(cluster::PeerCalls& calls);
-  // Returns whether all members have confirmed the step. For a sync, it is enough that all
-  // responding ones have, or a majority of every key's replicas. REQUIRES: the state is committed.
+  // Returns whether all members have confirmed the step. For MemberStep::sync it is enough that all
+  // responding members have, or a majority of every key's replicas. REQUIRES: the state is
+  // committed.
   runtime::Async<bool> take_everywhere(MemberStep step, cluster::Colocation state);
 
  private:

@@ -15,7 +15,7 @@ namespace {
 using runtime::Async;
 using runtime::Status;
 
-// Requests for other moving keys wait for a transaction, so it is short.
+// These limits keep each transaction short, because requests for other moving keys wait for it.
 constexpr size_t kMovedKeysMax = 256, kMovedBytesMax = size_t{256} << 10;
 constexpr uint64_t kIntentPollUs = 50'000, kIntentTimeoutUs = 5'000'000;
 
@@ -23,7 +23,8 @@ constexpr uint64_t kIntentPollUs = 50'000, kIntentTimeoutUs = 5'000'000;
 
 class MoveTransaction {
  public:
-  // If it finds a move record, it moves the keys of that instead. REQUIRES: the names outlive it.
+  // If the transaction finds a move record, it moves the keys in that record instead of `names`.
+  // REQUIRES: the names outlive it.
   MoveTransaction(ShardEngine& engine, std::span<const std::string> names, KeyMover::Caller caller)
       : engine_(engine),
         caller_(caller),
@@ -44,7 +45,7 @@ class MoveTransaction {
     }
     co_return co_await end(std::move(status));
   }
-  // So many of the first names have moved. REQUIRES: run() has succeeded.
+  // Returns how many of the names, from the first on, have moved. REQUIRES: run() has succeeded.
   size_t completed() const { return completed_; }
 
  private:
@@ -64,7 +65,8 @@ class MoveTransaction {
   Move on_record(std::string_view step) const { return {record_key_, record_key_, step}; }
   bool has_work() const { return !moves_.empty() || !found_record_.empty(); }
 
-  // The script lock keeps commands over all keys from seeing a key twice, or not at all.
+  // The move takes the cluster-wide script lock, unless the calling script has it. Commands over
+  // all keys take that lock too, so they never see a key twice or not at all.
   Async<Status> lock() {
     const bool takes_script_lock = caller_ == KeyMover::Caller::client;
     if (!takes_script_lock && !engine_.clustered())
@@ -78,13 +80,15 @@ class MoveTransaction {
     if (status && outcome != TransactionDriver::Outcome::done) status = keys_are_moving();
     if (!status || !has_work()) co_return status;
     engine_.statistics().relocated_keys += moves_.size();
-    // An old copy that a power cut brought back would replace the new one.
+    // The removal of the old copies must be on disk. An old copy that a power cut brought back
+    // would replace the new one.
     const bool is_synced = co_await engine_.rule_changes().sync_members();
     if (!is_synced) status = keys_are_moving();
     co_return status;
   }
 
-  // The new copy is not locked unless the old one exists, because the caller may have locked it.
+  // Selects the keys whose old copy exists. Only their new copies are locked later, because the
+  // caller may itself hold the lock on a key that has already moved.
   Async<Status> choose_keys() {
     if (driver_.two_phase() != nullptr && driver_.two_phase()->is_loose()) {
       co_return runtime::fail(ErrorCode::no_quorum,
@@ -115,7 +119,8 @@ class MoveTransaction {
     moves_.resize(completed_);
   }
 
-  // Each part is committed, which proves that the transaction still holds both locks.
+  // Copies the values in parts. Each part is committed, which proves that the transaction still
+  // holds the locks on both copies.
   Async<Status> copy() {
     std::vector<Move> open = moves_;
     for (std::string_view write = "replace"; !open.empty(); write = "extend") {
@@ -137,7 +142,8 @@ class MoveTransaction {
     co_return Status();
   }
 
-  // The commit that ends a transaction releases the script lock before all changes are applied.
+  // The removals commit while the locks are kept. The transaction's final commit would release the
+  // script lock before all its changes are applied.
   Async<Status> remove_old_copies() {
     const bool is_synced = co_await engine_.rule_changes().sync_members();
     if (!is_synced) co_return keys_are_moving();
@@ -210,7 +216,8 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
   co_return Status();
 }
 
-// The copies are refused until the intents that a crashed mover has left on them are resolved.
+// It retries after -TRYAGAIN, because the keys are refused until the prepared transaction that a
+// crashed move has left on them is resolved.
 Async<Status> complete_interrupted_move(ShardEngine& engine, KeyMover::Caller caller) {
   const uint64_t until_us = engine.loop().clock().monotonic_us() + kIntentTimeoutUs;
   while (engine.placement().phase() == KeyPlacement::Phase::moving) {

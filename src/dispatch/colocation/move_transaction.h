@@ -1,9 +1,10 @@
 // move_keys() takes keys from their old slots to their new ones, in transactions of bounded size
 // (docs/internals/colocation.md, "Moving a key").
 //
-// The old copy counts for as long as it exists. A transaction locks it, replaces the new copy, and
-// removes the old one only when the new one is on disk. So it can be repeated after any failure.
-// While both copies exist, a hidden key, the *move record*, has their names. Thread: the shard's.
+// The copy in the old slot is the valid one for as long as it exists. A transaction locks it,
+// replaces the new copy, and removes the old one only when the new one is on disk. So the
+// transaction can be repeated after any failure. While both copies exist, a hidden key, the *move
+// record*, has their names. Thread: the shard's.
 #pragma once
 
 #include "quorate/dispatch/colocation/key_mover.h"

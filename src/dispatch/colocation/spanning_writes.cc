@@ -10,7 +10,7 @@
 namespace quorate::redis {
 namespace {
 
-// One of so many writes is examined.
+// On average, one in this many writes is examined.
 constexpr uint64_t kSampledWrites = 16;
 constexpr uint64_t kQueueWritesMin = 200, kHalfLifeS = 10;
 constexpr size_t kCountedRulesMax = 256, kExaminedKeysMax = 64, kSuggestedBytesMax = 100;

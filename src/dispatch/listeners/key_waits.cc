@@ -21,7 +21,8 @@ void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t s
   waited.queue.emplace(place, Waiter{id, std::move(wake), needed});
   waited.by_id.emplace(id, place);
   if (waiters_++ == 0) space_.add_listener(*this);
-  // A stream's waiter checks the key itself after this call, and its read consumes nothing.
+  // A pop is served if its key already exists. A reader of a stream checks the key itself after
+  // this call.
   if (consumes_elements(type) && space_.store().find(key) != nullptr) mark(name_of(key));
 }
 
@@ -124,7 +125,8 @@ KeyWaits::Queue::const_iterator KeyWaits::next_waiter(const Waited& waited,
   return typed->first.order < any->first.order ? typed : any;
 }
 
-// A waiter that is woken may remove itself, others, and the whole queue.
+// The key is looked up again after each wake, because a waiter may remove itself, others, and the
+// whole queue.
 void KeyWaits::serve(const Name& name) {
   std::optional<Order> last;
   for (auto at = waited_.find(name); at != waited_.end(); at = waited_.find(name)) {

@@ -14,7 +14,8 @@ constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
 // Nodes report the keys that scripts read only from this data format on.
 constexpr uint64_t kScriptReadsFormat = cluster::kSharedCacheFormat;
 
-// The declared keys of a script count as read unless the feeds report its reads.
+// Whether the command's keys count as read. That includes the declared keys of a script, unless the
+// feeds report what it really reads.
 bool reads_its_keys(const CommandSpec& spec) {
   return spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
 }
@@ -78,8 +79,8 @@ void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) 
       });
 }
 
-// The slot is that of the key's name, whatever its database and colocation rule, because
-// invalidations name no database and the rules may change.
+// Coverage uses the plain hash slot of a key's name, and not the slot in which it is stored.
+// Invalidations name no database, and the colocation rules may change.
 bool Tracking::covers(const Request& request) const {
   if (is_of_tracked_script(request)) return covered_->size() == object::kSlots;
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
@@ -155,7 +156,8 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   if (!reads_its_keys(spec) || !wants_next_reads(*client.tracking)) return;
   if (spec.has(command_flag::kNoMandatoryKeys)) {
     if (is_of_tracked_script(request)) return;
-    // Tracking was turned on within the same EXEC, so the script's reads are unknown.
+    // Tracking was turned on within the same EXEC, so the script's reads were not reported. All
+    // keys are invalidated instead.
     if (feeds_report_reads()) return send_invalidation(client.id, {});
   }
   if (!covers(request)) {  // Tracking was turned on within the same EXEC.

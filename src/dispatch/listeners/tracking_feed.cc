@@ -30,7 +30,8 @@ std::string silent_members(const cluster::ClusterView& view) {
   return ids;
 }
 
-// Whether a member that this node believes dead is missing from another node's silent_members().
+// Whether this node believes a member dead that still responds to another node. `silent` is the
+// silent_members() of that other node.
 bool is_death_disputed(const cluster::ClusterView& view, std::string_view silent) {
   return std::ranges::any_of(view.members(), [silent](const auto& node) {
     return node.liveness == cluster::Liveness::dead &&
@@ -127,8 +128,9 @@ void TrackingFeed::flushed() {
   if (listening_) turn_.push_back({.all = true});
 }
 
-// Keys of other shards are skipped, because their shards report the read. If another node leads the
-// key, its invalidation could overtake this report, so the key is also invalidated at once.
+// Copies of other shards' keys are skipped, because those shards report the read. If another node
+// leads the key, the key is also invalidated at once, because that node's next invalidation could
+// overtake this report.
 void TrackingFeed::note_reads(const Request& request) {
   const CommandSpec& spec = *request.spec;
   const bool is_script = spec.has(command_flag::kNoMandatoryKeys);
@@ -276,8 +278,9 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   flushed();
 }
 
-// Invalidates all keys, again and again until the node is declared dead. It may still commit writes
-// whose invalidations do not arrive, while clients here cache the results of quorum reads.
+// Invalidates all keys, at each failed renewal until the node is declared dead. That node may still
+// commit writes whose invalidations do not arrive, while clients here cache the results of quorum
+// reads.
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
   const cluster::ClusterView& view = engine_.cluster().view();
   const cluster::ClusterView::Place place = view.find(id);

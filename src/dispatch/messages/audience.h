@@ -1,4 +1,5 @@
-// An Audience is a set of nodes, or everyone, which includes the nodes that are not known yet.
+// An Audience is the set of nodes that are to get a Pub/Sub message. It may be *everyone*, which
+// includes the nodes that are not known yet.
 //
 // A node is represented by a hash of its ID. If two hashes collide, both nodes get what one of them
 // wants. Thread: any; these are plain values.
@@ -55,7 +56,8 @@ class Audience {
   std::vector<uint32_t> nodes_;
 };
 
-// Remembers, for each node, where the last stream entry ends whose audience contains that node.
+// Remembers, for each node, the number after the last MessageStream entry whose audience contains
+// that node.
 class AudienceEnds {
  public:
   // REQUIRES: `end` is not below an earlier one.

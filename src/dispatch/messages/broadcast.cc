@@ -8,8 +8,8 @@
 namespace quorate::redis {
 namespace {
 
-// A node keeps this much of its own stream for members that do not respond, and as much of all
-// other streams together.
+// A node keeps this many bytes of its own stream for members that do not respond. Its copies of all
+// other streams share a second allowance of the same size.
 constexpr size_t kKeptStreamBytes = size_t{8} << 20;
 // The limit for entries that are on their way to responding members, or are held back.
 constexpr size_t kActiveStreamBytes = size_t{64} << 20;
@@ -45,9 +45,10 @@ void Broadcast::send(std::string records, Done done) {
   advance_own();
 }
 
-// Gives up the lease on a node's channels, because it has a new subscriber. The response waits
-// until that node has a barrier entry, so that the subscriber gets no part of the earlier messages.
-// The barrier also reports the progress of the terms whose records the node has skipped.
+// The node `from` has a new subscriber, so this node gives up the lease that let it withhold
+// messages from that node (interest_leases.h). It responds only once that node has delivered a
+// barrier entry, so that the subscriber does not get just some of the earlier messages. The barrier
+// also says up to which turn this node has sent its messages as a leader.
 void Broadcast::on_revocation(const object::NodeId& from, cluster::Responder<wire::Nothing> reply) {
   interests_.give_up(from);
   if (own_ == nullptr) return reply({});
@@ -104,7 +105,8 @@ void Broadcast::advance_own() {
 }
 
 // Whether the publishers of the oldest pending entry may get their replies. If a recipient is late,
-// the entry goes to all nodes, so that they keep copies and their later entries cannot overtake it.
+// the entry is sent to all nodes instead. They then keep copies of it, and their own later entries
+// cannot overtake it.
 bool Broadcast::has_ended(Pending& first) {
   const cluster::ClusterView& view = engine_.cluster().view();
   if (!first.awaits_everyone) {
@@ -218,7 +220,8 @@ void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
   note_dependency(
       {copy.stream->id(), copy.stream->delivered() + 1, entry.sent_us, entry.recipients});
-  // Pass the entry's dependencies on, because a node that skips it must still wait for them.
+  // This node's next entry inherits the dependencies of this one. A node that is not sent this
+  // entry must still wait for them.
   for (const BroadcastEntry::Dependency& earlier : entry.dependencies) {
     if (!entry.wanted_by.is_everyone() && now_us() < earlier.sent_us + kHoldBackUs)
       note_dependency(earlier);
@@ -228,8 +231,9 @@ void Broadcast::deliver_next(Copy& copy) {
   if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
     delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
   }
-  // Treat the members that the sender did not wait for as lagging, until they have this node's next
-  // entry, which depends on this one. If such a member responds, that entry is sent now.
+  // The members for which the sender did not wait count as lagging here too. They have caught up
+  // once they have this node's next entry, which depends on this one. If such a member responds,
+  // that entry is sent now.
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
     note_behind(node, own_->end());
@@ -285,8 +289,9 @@ void Broadcast::follow_view() {
 
 void Broadcast::tick() {
   if (own_ != nullptr) advance_own();
-  // If a member is late with this node's entry, it may lack an entry of a third node, so forward
-  // the other streams to it. Forwarding to all members would cost n³ probes among n nodes.
+  // If a member is late with this node's entry, it may be waiting for an entry of a third node, so
+  // the other streams are forwarded to it. Forwarding them to all members would cost n³ probes
+  // among n nodes.
   const bool is_stalled = !pending_.empty() && now_us() > pending_.front().since_us + kStalledUs;
   const auto is_late = [this](const object::NodeId& node) {
     return !pending_.empty() && own_->is_lacked_by(node, pending_.front().number);

@@ -34,8 +34,9 @@ class Broadcast {
   // Serves PeerService::messages from now on. REQUIRES: the engine has a ShardCluster.
   explicit Broadcast(ShardEngine& engine);
 
-  // Broadcasts the records. Calls `done`, in the order of the calls, when all responding members
-  // that want them have delivered them, or after a timeout. REQUIRES: no command is running.
+  // Broadcasts encoded MessageRecords. Calls `done` when all responding members that want them have
+  // delivered them, or after a timeout. The callbacks run in the order of the calls. REQUIRES: no
+  // command is running.
   void send(std::string records, Done done);
   void follow_view();
 

@@ -9,17 +9,20 @@
 namespace quorate::redis {
 namespace {
 
-// This is the longest that a publisher's node which has failed can delay a SUBSCRIBE. The holder
-// counts from its request, and allows for clock rates that differ by 1 %.
+// The length of a lease, which is the longest that a failed publishing node can delay a SUBSCRIBE.
+// The holder counts from its request and stops earlier, to allow for clock rates that differ by 1
+// %.
 constexpr uint64_t kInterestLeaseUs = 500'000, kInterestHeldUs = kInterestLeaseUs / 100 * 98;
 constexpr uint64_t kInterestRenewalUs = 200'000;
-// With fewer entries between two renewals, the leases would cost more than they save.
+// Leases are renewed only if this many entries were sent since the last renewal. With fewer, they
+// would cost more than they save.
 constexpr uint64_t kEntriesPerRenewalMin = 3;
 
 // The properties of a stream entry that decide which nodes need it.
 struct EntryTopics {
   std::vector<uint16_t> slots;
-  // Every node with a subscriber needs a leader's records, or it would report lost messages.
+  // The entry has messages that a leader has committed with its writes. Every node with any
+  // subscriber needs those, or it would report lost messages.
   bool has_effects = false;
   bool concerns_everyone = false;  // The entry is a barrier, or reports the progress of a term.
 };
@@ -63,7 +66,8 @@ Audience InterestHolder::audience_of(std::string_view records) {
   size_t nodes = 0;
   for (const cluster::ClusterView::Node& member : view.members()) {
     if (member.id == view.self_id() || !may_want(leases_[member.id])) continue;
-    // Send to everyone if half of the nodes want it, because later entries repeat the list.
+    // Send to everyone if half of the nodes want the entry. A long list of recipients is costly,
+    // because the dependencies of later entries repeat it.
     if (2 * ++nodes >= view.members().size()) return Audience::everyone();
     audience.add(member.id);
   }

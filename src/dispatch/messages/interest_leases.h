@@ -1,9 +1,9 @@
-// A node's *interest* is the slots of the channels in which it has subscribers. A node that
-// publishes often takes a lease on the interest of each member, and sends it no other messages
-// while that lasts (docs/internals/connections.md, "Interest").
+// A node's *interest* is the set of slots to which the channels of its subscribers hash. A node
+// that publishes often takes a lease on the interest of each member. While the lease lasts, it
+// sends that member only the messages of those slots (docs/internals/connections.md, "Interest").
 //
-// Invariant: a subscription takes effect only when no valid lease omits its slot.
-// Thread: that of shard 0.
+// Invariant: a subscription takes effect only when no valid lease omits its slot. Thread: that of
+// shard 0.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

@@ -11,7 +11,8 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kCutOffUs = 3'000'000;
-// After a move has ended a group, its last messages count as lost if they take longer than this.
+// After a change of the ring has dissolved a group, its last messages count as lost if they take
+// longer than this.
 constexpr uint64_t kLastRecordUs = 10'000'000;
 constexpr std::string_view kTurnsMissing = "the last turns of a coordinator are unknown";
 
@@ -61,10 +62,12 @@ bool MessageDelivery::advance(const MessageRecord& record, Sender sender, uint64
   const bool is_adopted = record.source == MessageRecord::Source::successor;
   const bool is_new_term = record.term != cursor.term;
   const bool lacks_end = is_new_term && !is_first && cursor.turn != MessageRecord::kEndOfTerm;
-  // Only adopted turns are checked, because a leader's own stream has sequence numbers.
+  // Missing turns are looked for only in what a new leader sends of the previous term. A leader's
+  // own messages come in a stream with sequence numbers, which shows any gap.
   const bool lacks_turns = is_adopted && record.after > (is_new_term ? 0 : cursor.turn);
   if (lacks_end || lacks_turns) report_gap(sent_us, kTurnsMissing);
-  // A leader that has failed may not have sent its last invalidations of client-side caches.
+  // After a failover all client-side caches are invalidated, because the failed leader may not have
+  // sent its last invalidations.
   if (is_adopted || lacks_end) invalidate_caches();
   cursor = {record.term, record.turn, sender == Sender::this_node && !is_adopted};
   await_end(record.group, cursor);
@@ -103,7 +106,8 @@ void MessageDelivery::report_gap(uint64_t until_us, std::string_view reason) {
   }
 }
 
-// Invalidates all keys of tracking clients, once for all groups that end in this turn.
+// Invalidates all keys of tracking clients. It does so in a later task, so that one invalidation
+// covers all groups that fail over together.
 void MessageDelivery::invalidate_caches() {
   if (std::exchange(is_invalidating_, true)) return;
   engine_.loop().post([this] {

@@ -1,5 +1,6 @@
-// MessageDelivery hands the messages of all nodes to this node's subscribers. It delivers those of
-// a turn once, whether they come from the turn's leader or from its successor.
+// MessageDelivery hands the messages of all nodes to this node's subscribers. Messages that were
+// replicated with a turn (Raft's log entry) are delivered once, whether they come from that turn's
+// leader or from its successor.
 //
 // If messages may be missing, it reports a *gap*: it closes the subscribers, and invalidates all
 // keys of tracking clients. Thread: that of shard 0. Times: this node's monotonic clock.
@@ -18,7 +19,8 @@
 
 namespace quorate::redis {
 
-// For each message that was published outside a turn, as by PUBLISH, the subscribers it reached.
+// The number of subscribers that each message has reached. Only messages that belong to no turn,
+// such as those of PUBLISH, have a count.
 using ReceiverCounts = std::vector<uint64_t>;
 
 class MessageDelivery {

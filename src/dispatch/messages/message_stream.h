@@ -1,8 +1,8 @@
-// MessageStream is the numbered sequence of entries that one incarnation of a node broadcasts, or
+// MessageStream is the numbered sequence of entries that a node broadcasts between two restarts, or
 // another node's copy of it. It keeps the entries that some member may lack, and sends them.
 //
 // An entry is *stable* once all nodes that want it have delivered it. A node that is sent an entry
-// also gets the unstable ones before it, so its copy has no holes, and skips the stable ones.
+// also gets the unstable ones before it, so its copy has no holes. It may skip the stable ones.
 //
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
 #pragma once
@@ -44,7 +44,8 @@ struct BroadcastEntry {
   bool is_acknowledged = false;  // The publishers of its messages have their replies.
   std::optional<cluster::PeerCalls::Reply> reply = {};  // the acknowledgement, sent after delivery
 
-  // Whether the entry has messages, or a new leader's record, which may stand for lost ones.
+  // Whether the entry has messages. A new leader's record counts even if it is empty, because it
+  // may stand for messages that were lost.
   bool has_messages() const;
 };
 
@@ -102,8 +103,8 @@ class MessageStream {
   // are not delivered, and those from `keep_from` on.
   void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
 
-  // Sends the responding recipients what they lack, or only those that `is_chosen` accepts. Returns
-  // false once they have everything.
+  // Sends the responding recipients the entries that they lack. With `is_chosen` it sends only to
+  // the nodes that this accepts. Returns false once they have everything.
   bool send(const std::function<bool(const object::NodeId&)>& is_chosen = nullptr);
   // Counts the other members that have delivered the entry, and the responding ones that have not.
   struct Coverage {
@@ -138,8 +139,8 @@ class MessageStream {
   std::deque<BroadcastEntry> entries_;
   uint64_t first_ = 1, delivered_ = 1, stable_ = 1;
   uint64_t lost_us_ = 0;
-  // For each node, the number after the last entry that it wants, that is addressed to it, and that
-  // was dropped although it had messages for that node.
+  // For each node, these have the number after the last entry that it wants (`wanted_`), that is
+  // sent to it (`addressed_`), and that was dropped although it had messages for it (`lost_`).
   AudienceEnds wanted_, addressed_, lost_;
   size_t bytes_ = 0;
   boost::unordered_flat_map<object::NodeId, Peer, cluster::NodeIdHash> peers_;

@@ -45,7 +45,8 @@ bool Outbox::receives(const object::SlotSet& slots) const {
   return interest_ != nullptr && interest_->receives(slots);
 }
 
-// Shard 0 sees the subscription before release(), because one sender's tasks arrive in order.
+// The reservation cannot end before shard 0 knows of the subscription, because the tasks of one
+// shard arrive there in order.
 runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
   const runtime::Signal reserved;
   engine_.engine(0).post(

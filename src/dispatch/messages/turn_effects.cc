@@ -22,7 +22,8 @@ void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
   wire::append(unopened_[engine_.cluster().view().group_of(slot)], message);
 }
 
-// A request that only publishes also replicates a turn, so that its receipt deduplicates a retry.
+// A request that only publishes still replicates a turn. That turn carries its recorded reply
+// (receipt), so a retry after a failover does not publish twice.
 void TurnEffects::publish(const PubsubMessage& message) {
   if (captured_ != nullptr) return wire::append(*captured_, message);
   if (request_ == nullptr || !engine_.clustered()) {
@@ -115,7 +116,8 @@ void TurnEffects::note_sent(std::shared_ptr<Term> term) {
   });
 }
 
-// If the journal write has failed, the messages stay here until a later turn sends their changes.
+// Queues the messages that no term has taken, and closes the terms that have ended. After a failed
+// journal write the messages stay unqueued until a later turn sends their changes.
 void TurnEffects::end_turn() {
   const storage::Journal& journal = engine_.store().journal();
   if (!unopened_.empty() && (engine_.store().write_refusal().empty() ||
@@ -140,8 +142,8 @@ void TurnEffects::end_turn() {
   });
 }
 
-// Waits for the end of the turn first. A script that only publishes writes nothing to the journal,
-// so it may count as committed before its messages are queued.
+// If the current turn has messages, the wait begins only at its end. A script that only publishes
+// writes nothing to the journal, so it may count as committed before its messages are queued.
 void TurnEffects::when_delivered(runtime::Task done) {
   if (has_unopened()) return unopened_waiters_.push_back(std::move(done));
   await_queue(std::move(done));
@@ -208,8 +210,8 @@ void TurnEffects::end(const Term& term) {
   engine_.outbox().add(term.record(0, MessageRecord::kEndOfTerm));
 }
 
-// A new leader may have only the later messages of this term. These reports let the other nodes
-// tell that they have missed none of the earlier ones.
+// The reports prevent false alarms after a failover. A new leader may have only the later messages
+// of this term, and the other nodes must be able to tell that they have missed no earlier one.
 void TurnEffects::report_progress(Report report) {
   if (!engine_.cluster().view().may_discard_writes()) return;
   release();

@@ -1,6 +1,7 @@
-// FieldChanges finds the fields that a hash command changes, for subkey notifications. It compares
-// the fields that the command's arguments may name before and after the command, so that the
-// commands pay nothing while these notifications are off. Thread: the shard's.
+// FieldChanges finds the fields that a hash command changes, for subkey notifications. It treats
+// each argument as a possible field name, and compares that field before and after the command. So
+// the commands need no code for this, and pay nothing while these notifications are off. Thread:
+// the shard's.
 #pragma once
 
 #include <cstdint>

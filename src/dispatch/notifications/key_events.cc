@@ -158,7 +158,7 @@ bool is_removal(std::string_view event) {
   return event == "del" || event == "rename_from" || event == "move_from";
 }
 
-// REQUIRES: the store is about to remove the expired fields.
+// Returns the hash's fields that have expired. REQUIRES: the store is about to remove them.
 std::vector<std::string> expired_fields(storage::ShardStore& store, const object::Key& key) {
   std::vector<std::string> fields;
   const storage::Entry* const entry = store.table().find(key);

@@ -29,7 +29,8 @@ void BatchOrder::wait(const BatchId& id, Resume resume) {
   connections_.at(id.connection).waiting.emplace_back(id, std::move(resume));
 }
 
-// Thousands of batches may wait, so those that end at once continue this loop instead of recursing.
+// Starts the waiting batches. If one of them ends at once, its own leave() returns to this loop
+// instead of recursing, because thousands may be waiting.
 void BatchOrder::leave(const BatchId& id, bool complete) {
   Connection* connection = &connections_.at(id.connection);
   QUORATE_ASSERT(connection->running);

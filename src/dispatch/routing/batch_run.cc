@@ -169,7 +169,8 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
-    // A cluster reserves journal space before admission, so that a full leader can refuse in time.
+    // Only a lone node reserves journal space here. A cluster has done so before admission, so that
+    // a leader with a full disk refuses the write in time.
     if (!in_cluster_ && request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
     if (in_cluster_ && request(i).has_scripts) {
       Speculation speculation(engine_, request(i));
@@ -237,7 +238,8 @@ void BatchRun::suspend(size_t i) {
   batches_[states_[i].batch].progress = Progress::advancing_and_waiting;
 }
 
-// Ends the wait of a request. That may happen at once, in which case advance() is still running.
+// Ends the wait of a request, and continues its batch. If the wait has ended at once, advance() is
+// still on the stack, and continues the batch itself.
 template <class Continuation>
 void BatchRun::resume(size_t i, const Continuation& continuation) {
   const Batch batch = states_[i].batch;
@@ -288,7 +290,8 @@ bool BatchRun::passes(size_t i, Need need) {
   });
 }
 
-// The count has only 16 bits, so that the callbacks which capture it need no allocation.
+// Returns how many slots this store has dropped. The count is cut to 16 bits, so that the callbacks
+// which capture it need no allocation.
 uint16_t BatchRun::dropped_slots() const {
   return static_cast<uint16_t>(engine_.store().flusher().dropped_slots());
 }
@@ -373,7 +376,8 @@ void BatchRun::run_admitted(size_t i, Need admitted) {
 void BatchRun::run_checked(size_t i, Need admitted) {
   const uint64_t position = engine_.store().journal().end_position();
   const size_t written = replies_.size();
-  // A request that may have to run again must not publish its messages twice.
+  // The messages of a request that may have to run again are held back, so that they are not
+  // published twice.
   const bool has_commands = may_publish(*request(i).spec);
   const bool holds_messages = has_commands && may_read_stale(i, admitted);
   HeldMessages messages;
@@ -389,7 +393,7 @@ void BatchRun::run_checked(size_t i, Need admitted) {
     drop_replies_from(written);
     return demand_transaction(i);
   }
-  // A read may also write to the journal, if it removes an expired key.
+  // A longer journal alone does not prove a write, because a read may remove an expired key.
   const bool has_written = engine_.store().journal().end_position() != position &&
                            access_of(request(i)) == coordinator::Access::change;
   if (!has_written && (has_commands ? holds_messages : may_read_stale(i, admitted))) {
@@ -417,9 +421,9 @@ void BatchRun::demand_transaction(size_t i) {
   refuse(i, runtime::fail(ErrorCode::try_again, kNeedsTransaction), BatchEnding::needs_transaction);
 }
 
-// Replies with an error to a request that has not run. The client's node retries it after
-// -TRYAGAIN, and may after -NOQUORUM, because this node may wrongly suspect the others after a
-// partition. Any other error is the final reply.
+// Replies with an error to a request that has not run. After -TRYAGAIN the client's node retries
+// the request. It may also do so after -NOQUORUM, because this node may wrongly suspect the others
+// after a partition. Any other error is the final reply.
 void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
   run(i, why);
   const bool may_lag = has_id(i) && !has_own_quorum(i) && why.error().code == ErrorCode::no_quorum;
@@ -460,14 +464,16 @@ bool BatchRun::is_script(size_t i) const {
   return request(i).spec->has(command_flag::kNoMandatoryKeys);
 }
 
-// Suspends a script that has become a distributed transaction. The rest of its batch is skipped and
-// resent by the client's node, so that CLIENT PAUSE and snapshots can hold it back there.
+// Suspends a script that has become a distributed transaction. The rest of its batch is skipped,
+// and the client's node resends it. That node can then hold it back for a CLIENT PAUSE or a
+// snapshot.
 Finish BatchRun::defer(size_t i) {
   deferred_ = i;
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
-    // If the outcome is unknown, make the client's node ask for the receipt, which may tell it.
+    // If the outcome is unknown, make the client's node ask for the receipt, which shows whether
+    // the script has committed.
     if (self->has_receipt(i) && code_in_reply(self->written_reply(i)) == ErrorCode::uncertain) {
       self->batches_[self->states_[i].batch].commit.are_reads_uncertain = true;
     }
@@ -527,8 +533,8 @@ void BatchRun::await_first_commits() {
   }
 }
 
-// The waiting task keeps the run alive. The receiver must not own the run, or both would leak if
-// the run never ends.
+// The waiting task keeps the run alive. The `ended` callback must not own the run, or both would
+// leak if the run never ends.
 void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
   coordinator::ShardScheduler& scheduler = engine_.scheduler();
   auto task = [self = shared_from_this(), batch, sets,
@@ -602,7 +608,8 @@ std::string_view BatchRun::reply(size_t i) const {
   CommitOutcome commit = batches_[reply.batch].commit;
   if (commit.is_certain() && reply.outcome == Outcome::replied) [[likely]]
     return written_reply(i);
-  // A write with a W of its own depends on that, and on the cluster's only if that is not higher.
+  // A write with its own W is uncertain if it has missed that W. Missing the cluster's W does not
+  // count if its own is lower.
   if (reply.has_lower_quorum) commit.are_writes_uncertain = false;
   if (reply.outcome == Outcome::uncertain) commit.are_writes_uncertain = true;
   const bool changes = access_of(request(i)) == coordinator::Access::change;

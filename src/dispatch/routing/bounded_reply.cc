@@ -4,7 +4,8 @@
 
 namespace quorate::redis {
 
-// A reply takes more bytes than the stored form of small or compressed values.
+// A reply may be several times as large as its keys, because small or compressed values take fewer
+// bytes in storage than in RESP.
 size_t reply_bytes_with_keys(const CommandContext& context) {
   constexpr size_t kReplyBytesPerStoredByte = 8;
   storage::ShardStore& store = context.space.store();

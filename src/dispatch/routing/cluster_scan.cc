@@ -80,7 +80,7 @@ void ClusterScan::read_options(uint64_t cursor) {
   }
 }
 
-// An error is the text of the client's reply.
+// Collects the pages of one call. If it fails, the error is the text of the client's reply.
 runtime::Async<runtime::Status> ClusterScan::scan() {
   const runtime::Channel<cluster::PeerCalls::Response> responses;
   while (engine_.clustered()) {
@@ -97,7 +97,8 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
   co_return runtime::fail(ErrorCode::try_again, "this node is no longer a member of the cluster");
 }
 
-// Advances the cursor if the scan covers only this node's keys. Returns whether a slot is left.
+// If the scan covers only this node's keys, moves the cursor to the next slot that this node leads.
+// Returns whether a slot is left.
 bool ClusterScan::skip_slots_of_other_nodes() {
   if (!is_about_own_keys(engine_, request_.request(0))) return true;
   const ClusterView& view = *engine_.shard_cluster()->view();

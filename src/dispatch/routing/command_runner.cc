@@ -27,7 +27,8 @@ bool pop_will_wait(const CommandSpec& spec, std::string_view reply) {
 }
 
 // Returns the memory or disk limit that refuses the write, if any. For COPY and MOVE the limit of
-// the target database counts. MOVE can exceed only that one, because it adds no data to the node.
+// the target database counts. MOVE can exceed only a database's limit, because it adds no data to
+// the node.
 storage::ReachedLimit limit_that_refuses(const Request& request, const storage::ShardStore& store) {
   using storage::ReachedLimit;
   const uint16_t db = request.keys.empty() ? request.db : request.keys.back().db;

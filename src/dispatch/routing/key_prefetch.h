@@ -1,5 +1,5 @@
-// prefetch_keys() overlaps the cache misses of a run's requests before they run. Thread: the
-// shard's.
+// prefetch_keys() prefetches the keys of all requests of a BatchRun, so that their cache misses
+// overlap. Thread: the shard's.
 #pragma once
 
 #include "quorate/dispatch/routing/batch_run.h"

@@ -35,8 +35,9 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
 constexpr std::string_view kMessagesDelayed =
     "-UNCERTAIN this node lacks the messages of the request, which may have taken effect\r\n";
 
-// If the sender's node lags behind in Pub/Sub messages, the replies of scripts and EXECs become
-// -UNCERTAIN. That node then asks for the receipt, which it gets only after the messages.
+// If the sender's node has not yet delivered all Pub/Sub messages, the replies of scripts and EXECs
+// are withheld as -UNCERTAIN, so that they do not overtake their messages. That node then asks for
+// the receipt, which it gets only after the messages.
 void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const object::NodeId& from,
                     object::ByteWriter out) {
   const size_t end = first + run.replies(batch);

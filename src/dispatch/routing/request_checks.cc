@@ -40,7 +40,8 @@ std::string unknown(const CommandTable& commands, Args args) {
          runtime::upper_case(container->name) + " HELP.";
 }
 
-// The commands that a RESP2 subscriber may send. It could not tell other replies from messages.
+// Whether a RESP2 subscriber may send the command. It could not tell the replies to other commands
+// from messages.
 bool is_for_subscribers(const CommandSpec& spec) {
   return spec.changes_subscriptions() || spec.code == CommandCode::ping ||
          spec.code == CommandCode::quit || spec.code == CommandCode::reset;
@@ -51,7 +52,8 @@ bool is_local(const ClientState& client) {
          client.peer_address.starts_with("/");
 }
 
-// Refuses PUBLISH until the node has connected to its cluster, whose subscribers would miss it.
+// Whether the command is a PUBLISH on a node that has not connected to its cluster yet. It is
+// refused, because the subscribers on other nodes would miss it.
 bool publishes_too_early(ShardEngine& engine, const CommandSpec& spec) {
   if (!spec.has(command_flag::kPubsub) || !spec.has(command_flag::kMayReplicate)) return false;
   const cluster::ClusterView& view = engine.cluster().view();
@@ -72,7 +74,8 @@ std::string owner_refusal(const Request& request, const ShardEngine& engine) {
   }
   KeyReferences keys;
   if (region.owners.empty() || !find_keys(*request.spec, request.args, keys)) return {};
-  // A write that declares all its keys read-only, as XREADGROUP does in Redis, changes them anyway.
+  // Read-only keys are not checked, unless the write declares all its keys read-only. XREADGROUP
+  // does so in Redis, and changes them anyway.
   const bool changes_all = std::ranges::all_of(
       request.spec->keys, [](const KeySpec& of) { return (of.flags & key_flag::kRo) != 0; });
   for (const auto& [index, flags] : keys) {
@@ -95,7 +98,8 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
   };
   if (spec == nullptr) return refuse(unknown(engine.commands(), request.args));
   if (!spec->arity_fits(request.args.size())) {
-    // Within a transaction, MultiExec reports any refusal of EXEC in this way.
+    // A malformed EXEC always gets -EXECABORT. Within a transaction MultiExec adds that prefix, and
+    // outside one it is added here.
     if (spec->code != CommandCode::exec || client.transaction != nullptr)
       return refuse(wrong_arity_text(*spec));
     return refuse(

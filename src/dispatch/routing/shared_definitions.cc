@@ -26,7 +26,8 @@ using Records = std::vector<Setting>;
 // An acceptor's promise is stored as this cluster setting. The setting's version is the ballot, and
 // its value is the version of the cluster configuration that the proposer used.
 constexpr const char* kBallotSetting = "definitions-ballot";
-// A version consists of a round, the proposer's place among the members, and a count of changes.
+// A version consists of the ballot, which is a round number and the proposer's index among the
+// members, and a count of the changes under that ballot.
 constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPerBallot << 12;
 // The timeout is long because acceptors sync a file before they respond.
 constexpr uint64_t kAcceptorTimeoutUs = 5'000'000;
@@ -104,13 +105,15 @@ bool has_promised_beyond(const MemberList& members, const Setting& ballot) {
   return promise != nullptr && promise->version > ballot.version;
 }
 
-// Such a proposer is refused, because its majority need not overlap with a current majority.
+// Whether the ballot's proposer used an outdated cluster configuration. It is then refused, because
+// its majority need not overlap with a current majority.
 bool is_of_earlier_configuration(const MemberList& members, const Setting& ballot) {
   const Setting* const newest = members.setting(cluster::kConfigurationSetting);
   return newest != nullptr && object::ByteReader(ballot.value).varint() < newest->version;
 }
 
-// One run of CASPaxos. Methods with a MemberList run on the control thread while the shard waits.
+// One run of CASPaxos. The methods that take a MemberList run on the control thread, while this
+// object's shard waits for their result.
 class Proposal : public std::enable_shared_from_this<Proposal> {
  public:
   Proposal(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed)
@@ -208,7 +211,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
       if (vote->is_granted) granted += votes_of(node);
       is_refused = is_refused || !vote->is_granted;
     }
-    // Retry after any refusal, even with a majority, because all reachable nodes must get it.
+    // Retry after any refusal, even with a majority, because all reachable nodes must get the
+    // change.
     if (is_refused) return retry();
     if (granted < needed()) return fail_without_majority(granted);
     if (phase == ProposalPhase::accept) return changed_(changes_);

@@ -27,7 +27,8 @@ constexpr std::string_view kTooLarge = "-ERR the keys of one slot exceed the rep
 
 using runtime::Async;
 using PartDone = std::move_only_function<void(std::string_view part)>;
-// Terms::promises() of each shard before a read. A later change of it reveals an election.
+// The value of Terms::promises() on each shard before a read. If it differs afterwards, there was
+// an election meanwhile.
 using Promises = std::vector<uint64_t>;
 
 using ShardPromises = runtime::Result<uint64_t>;
@@ -114,7 +115,8 @@ Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots
   request = copies.request(0);
   request.slots = &slots;
   OutputBuffer part;
-  // INFO must respond at once, also while the cluster is in trouble.
+  // INFO (Gather::sums) does not wait until the slots are settled, because it must respond at once
+  // also while the cluster is in trouble.
   if (required == Slots::settled && request.spec->gather != Gather::sums) {
     co_await run_if_settled(engine, request, part);
   } else {

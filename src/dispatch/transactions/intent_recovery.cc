@@ -79,7 +79,7 @@ void IntentRecovery::check() {
     const auto intent = storage::Intent::decode(record);
     uint64_t delay_us = kOutcomeKeptUs;
     if (intent) delay_us = leads(id.slot) ? 0 : kForgottenIntentUs;
-    if (is_owner && !engine_.clustered()) delay_us = 0;  // Its clients do not wait for records.
+    if (is_owner && !engine_.clustered()) delay_us = 0;  // Records lock no keys on a lone node.
     if (now_us < commit.since_us + delay_us) continue;
     if (is_owner) {
       if (is_abandoned(id)) abandoned.push_back(id);

@@ -105,7 +105,7 @@ Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const
   QUORATE_ASSERT(state_ == State::idle && participants_.size() == 1);
   state_ = State::ended;
   id_.transaction = origin_.participant().next_transaction_id();
-  is_loose_ = true;  // Its only turn is atomic, so the branch need not be bound to a term.
+  is_loose_ = true;  // A single write is atomic, so the branch need not be bound to a term.
   StepRequest only = step(0, TransactionParticipant::kEndBranch);
   encode_request(request, only.body);
   const Response response = co_await call_step(origin_, std::move(only));
@@ -505,7 +505,8 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   if (locks == Locks::release) release_branches();
   refused_ = refused_ || is_over;
   if (outcome == Outcome::refused || effects.messages.empty()) co_return outcome;
-  origin_.effects().publish_captured(std::move(effects.messages));  // No turn has decided them.
+  // These messages were not replicated with a commit decision, so they are published from here.
+  origin_.effects().publish_captured(std::move(effects.messages));
   co_await origin_.effects().await_delivery();
   co_return outcome;
 }

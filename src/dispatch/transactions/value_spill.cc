@@ -66,7 +66,7 @@ void ValueSpill::add_piece(coordinator::KeySpace& space, std::string_view piece,
   const uint64_t expiry_ms = in.varint();
   const auto kind = static_cast<PieceKind>(in.byte());
   const std::string_view rest = in.raw(in.remaining());
-  if (expiry_ms != 0 && expiry_ms <= space.due_ms()) return;  // So has what the key has already.
+  if (expiry_ms != 0 && expiry_ms <= space.due_ms()) return;  // The whole key has expired.
   coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   if (kind == PieceKind::string) {
     space.put(ref, rest, expiry_ms);

@@ -38,7 +38,7 @@ enum class PopRequest : uint8_t {
 };
 
 enum class PopStatus : uint8_t {
-  unknown,  // Only the receipt can tell.
+  unknown,  // Only the receipt can tell whether the command has run.
   waiting,
   released,
   replied,

@@ -50,7 +50,7 @@ void Connection::run_here(const Request& request, OutputBuffer& out) {
   } else {
     runner_.run(request, out, &client_, std::move(deferred));
   }
-  if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
+  if (writes) client_.written.note_everywhere();  // for a WAIT after joining a cluster
   if (writes || (engine_.scheduler().syncs_always() && request.spec->uses_data())) {
     reply_position_ = engine_.store().journal().end_position();
   }

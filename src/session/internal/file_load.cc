@@ -129,7 +129,7 @@ runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
   const runtime::Status read = dump_ ? restore_next(feed) : replay_next(feed);
   if (!read) return runtime::fail("'" + file().name + "': " + read.error().message);
   if (!pieces_.has_next()) return Next::more;
-  feed.go_on();  // One piece a turn, also of a key that is skipped and makes no requests.
+  feed.go_on();  // Yield after each piece, even if its key is skipped and makes no requests.
   return Next::later;
 }
 

@@ -84,12 +84,12 @@ class RetryQueue {
 
   const runtime::Clock& clock_;
   std::vector<Retry> retries_;  // The last is sent first.
-  size_t sorted_ = 0;           // The retries behind so many have come back in this round.
+  size_t sorted_ = 0;           // The entries from this index on have come back in this round.
   Round round_;
   size_t window_ = 1;  // how many requests are sent in a round
   uint64_t deadline_us_ = 0;
   bool is_retrying_ = false;
-  bool has_given_up_ = false;  // on a request, so the deadline is not extended any more
+  bool has_given_up_ = false;  // A request has timed out, so the deadline is not extended any more.
   bool was_refused_ = false;   // in the previous round
 };
 

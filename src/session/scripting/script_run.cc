@@ -76,7 +76,7 @@ bool ScriptRun::start(const Request& request, bool read_only) {
   }
   if (Speculation* const enclosing = engine_.runner().speculation()) {
     if (enclosing->is_abandoned() || !run_within(*enclosing)) {
-      write_error(kKeyNotAvailable);  // No client gets it.
+      write_error(kKeyNotAvailable);  // The speculation is undone, so no client gets this.
     }
     return true;
   }

@@ -1,6 +1,7 @@
-// AutomaticRules adds the colocation rules that no client has asked for: those of the directive
-// `colocate`, once after each start, and those for job queues under `auto-colocate`. It also warns
-// of multi-slot writes when the cluster gets more nodes than replicas. Thread: the shard's.
+// AutomaticRules adds the colocation rules (patterns that make keys share a slot) that no client
+// has asked for: those of the directive `colocate`, once after each start, and those for job queues
+// under `auto-colocate`. It also warns of multi-slot writes when the cluster gets more nodes than
+// replicas. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +16,7 @@ class AutomaticRules {
  public:
   explicit AutomaticRules(ShardEngine& engine) : engine_(engine) {}
 
-  // Call it for each view, and once a second.
+  // Adds any missing rules. Call it for each new cluster view, and once a second.
   void check();
 
  private:

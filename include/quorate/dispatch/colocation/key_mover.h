@@ -1,5 +1,6 @@
-// KeyMover makes requests wait while the colocation rules change, and moves each key before its
-// first use (docs/internals/colocation.md).
+// KeyMover moves keys to their new slots when the colocation rules change, which are patterns that
+// make keys share a slot (docs/internals/colocation.md). It makes requests wait during the change,
+// and moves each key before its first use.
 //
 // No request writes to a key's old slot once keys are moving. So a key that has moved stays moved,
 // and any shard may remember that. Thread: the shard's.
@@ -35,7 +36,7 @@ class KeyMover {
   runtime::Async<runtime::Status> prepare(std::span<const object::Key> keys, Caller caller);
   // Like prepare(), for a command that a script calls, which may be one like KEYS or DBSIZE.
   runtime::Async<runtime::Status> prepare_call(const Request& call);
-  // Moves the keys of a pipelined request together with those of the next prepare().
+  // Notes the keys of a later request in a pipeline, so that the next prepare() moves them too.
   void expect(std::span<const object::Key> keys);
   // Moves all keys that remain. REQUIRES: the keys are moving.
   runtime::Async<runtime::Status> sweep();

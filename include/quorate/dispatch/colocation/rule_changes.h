@@ -2,8 +2,9 @@
 // (docs/internals/colocation.md, "Changing the rules").
 //
 // The shard that begins a change blocks the affected keys on all members (the stage `closed`), and
-// then commits the stage `moving`. Any node cancels a change that stays closed, and the leader of
-// slot 0 completes one that is moving, so the first node may fail. Thread: the shard's.
+// then commits the stage `moving`. The change survives the failure of that shard's node: any node
+// cancels a change that stays closed, and the leader of slot 0 completes one that is moving.
+// Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -38,7 +39,7 @@ class RuleChanges {
   runtime::Status may_begin() const;
   // Changes the rules, and ends when all keys have moved.
   runtime::Async<runtime::Status> change(Edit edit);
-  // Ends when the responding members have synced their journals.
+  // Waits until the responding members have their journals on disk. Returns false after a timeout.
   runtime::Async<bool> sync_members();
   MemberSteps& steps() { return *steps_; }
 

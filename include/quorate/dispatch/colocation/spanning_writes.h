@@ -20,7 +20,8 @@ inline bool is_tagged(const object::Key& key) {
   return key.name.contains('{') || key.is_colocated();
 }
 
-// Records whether a script's keys span slots, and the prefix that they share with its first key.
+// Records whether a script's keys span slots, and the prefix that those in other slots share with
+// its first key.
 class ScriptKeys {
  public:
   void note(std::span<const object::Key> declared, const object::Key& used);
@@ -46,7 +47,8 @@ class SpanningWrites {
   void note_script(const Request& request, const ScriptKeys& keys);
   void each_second();
 
-  // Returns the rule that most writes need, which is empty if their keys are unrelated.
+  // Returns the rule that would help the most writes. The rule is empty if their keys are
+  // unrelated.
   Remedy remedy() const;
   // Returns the key prefixes of likely job queues: scripts often use undeclared keys under them.
   std::vector<std::string> queues() const;

@@ -2,8 +2,9 @@
 // order of arrival.
 //
 // After a command has added elements to such a key, as many waiters are woken as there are
-// elements. A waiter on another shard or node pops later. Until then one element is promised to it,
-// so that this element wakes no other waiter. Promises expire, because such a waiter may never pop.
+// elements. A waiter on another shard or node pops later. Until then one element is *promised* to
+// it, which means that the element wakes no other waiter. Promises expire, because such a waiter
+// may never pop.
 //
 // While there are no waiters, commands pay nothing. Thread: the shard's.
 #pragma once
@@ -43,9 +44,10 @@ class KeyWaits final : private coordinator::KeyListener {
   KeyWaits(TypeTable types, coordinator::KeySpace& space, runtime::Loop& loop)
       : types_(types), space_(space), loop_(loop) {}
 
-  // Adds a waiter, whose `id` must be unique for the key. The lowest `since_ms` is served first,
-  // among the waiters for which the key has `needed` elements. If it has them already, the next
-  // serve() wakes the waiter; for streams and kAnyChange the caller must check the key itself.
+  // Adds a waiter, whose `id` must be unique for the key. Among the waiters for which the key has
+  // `needed` elements, the lowest `since_ms` is served first. If the key has enough elements
+  // already, the next serve() wakes the waiter. For streams and kAnyChange it does not, so the
+  // caller must check the key itself.
   void add(const object::Key& key, storage::ElementType type, uint64_t since_ms, uint64_t id,
            Wake wake, uint64_t needed = 1);
   bool remove(const object::Key& key, uint64_t id);

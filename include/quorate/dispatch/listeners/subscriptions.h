@@ -42,7 +42,8 @@ struct ClientTopics {
   const std::set<std::string, std::less<>>& of(Topic topic) const {
     return names[static_cast<size_t>(topic)];
   }
-  // Returns the count that replies to SUBSCRIBE report. Channels and patterns count together.
+  // Returns the number of subscriptions that a reply to SUBSCRIBE reports. Channels and patterns
+  // count together.
   size_t count(Topic topic) const {
     if (topic != Topic::channel && topic != Topic::pattern) return of(topic).size();
     return of(Topic::channel).size() + of(Topic::pattern).size();
@@ -86,7 +87,8 @@ class Subscriptions {
     deliver({Topic::channel, std::move(channel), std::move(text), tls});
   }
 
-  // These four cover the whole process. A pattern counts as a channel in every slot.
+  // These four cover all shards of the process. slots() returns the slots to which the subscribed
+  // channels hash, and all slots if there is a pattern.
   object::SlotSet slots() const {
     return names(Topic::pattern) == 0 ? slots_ : object::SlotSet::all();
   }

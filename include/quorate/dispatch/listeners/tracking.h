@@ -7,8 +7,9 @@
 // until the client reads it again. The keys that a script reads are not known at dispatch, so they
 // arrive from the feeds too.
 //
-// Cluster clients read only the keys that their node leads, so a shard first subscribes only to
-// those slots. It subscribes to all before a client reads another key or runs a script.
+// Cluster clients read only the keys that their node leads, so a shard first subscribes only to the
+// changes of those slots. It subscribes to all slots before a client reads another key or runs a
+// script.
 //
 // Thread: the shard's. Source: Redis 7.2 tracking.c.
 #pragma once
@@ -82,8 +83,9 @@ class Tracking {
   // Like sent(), for one command of a transaction. REQUIRES: the reply to EXEC is already queued,
   // because this may send invalidations, which must follow that reply.
   void remember(const ClientState& client, const Request& request);
-  // Call it after the reply to a blocking read. If the client has got an invalidation since
-  // `invalidations_before`, that may have overtaken the reply, so the keys are invalidated again.
+  // Call it after the reply to a blocking read. If the client has got an invalidation since its
+  // count was `invalidations_before`, that may have overtaken the reply, so the keys are
+  // invalidated again.
   void replied_late(const ClientState& client, const Request& request,
                     uint64_t invalidations_before);
 

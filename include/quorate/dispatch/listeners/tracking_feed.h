@@ -1,9 +1,9 @@
 // TrackingFeed reports this shard's key changes to the shards and nodes that have tracking clients
 // (tracking.h).
 //
-// A change is reported once any reader of the key would see it: at the end of the turn, and in a
-// cluster once it has been replicated. While no client tracks keys, the feed does not listen for
-// changes and costs nothing.
+// A change is reported once any reader of the key would see it: at the end of the turn (pass of the
+// event loop), and in a cluster once it has been replicated. While no client tracks keys, the feed
+// does not listen for changes and costs nothing.
 //
 // Only the shard of a key learns that a script reads it. Its feed therefore also reports the reads
 // of tracked scripts, at the end of the turn, so that a read arrives before the key's next change.
@@ -12,9 +12,9 @@
 // node, and renews the subscription every second.
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
-// restarts. The next renewal then returns a new number. The subscriber then invalidates all keys,
-// because it may have missed changes. It also does so if a renewal fails, or shows that a member
-// which it believes dead still responds to others. Thread: the shard's.
+// restarts. The next renewal then returns a new subscription number, and the subscriber invalidates
+// all keys, because it may have missed changes. It also does so if a renewal fails, or shows that a
+// member which it believes dead still responds to others. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -69,7 +69,8 @@ class TrackingFeed final : private coordinator::KeyListener {
   // Whether the running command has changed keys. command_ended() queues them for reporting.
   bool pending() const { return !changed_.empty(); }
   void command_ended(uint64_t origin);
-  // Discards the changes of a command that was only prepared. They are reported when applied.
+  // Discards the changes of a command that a transaction has only prepared. They are reported when
+  // the transaction applies them.
   void forget() { changed_.clear(); }
   // Reports a change that no local command makes. `origin` identifies the writer, if known.
   void note(const object::Key& key, uint64_t origin = 0) {

@@ -1,5 +1,7 @@
-// DecisionEffects are the Pub/Sub messages and the receipt of a distributed transaction. They are
-// replicated in the turn of its commit decision, so an election keeps or discards all together.
+// DecisionEffects are what a distributed transaction commits besides its changes: its Pub/Sub
+// messages, and its *receipt*, the recorded reply by which a retry is deduplicated. They replicate
+// in the same turn (Raft's log entry) as the commit decision, so an election keeps or discards all
+// together.
 //
 //   effects = messages sized, and for a receipt its ID, its index and the reply
 //

@@ -31,7 +31,8 @@ struct PubsubMessage {
   }
 };
 
-// The messages that one leader's turns in the range (`after`, `turn`] have published.
+// The messages that one leader has published in its turns (`after`, `turn`]. A turn is the unit of
+// replication, like a Raft log entry.
 struct MessageRecord {
   // The `turn` of a term's last record.
   static constexpr uint64_t kEndOfTerm = UINT64_MAX;

@@ -1,5 +1,5 @@
-// Outbox collects the messages that a shard sends to other nodes in one turn, and hands them to the
-// node's Broadcast together. Thread: the shard's.
+// Outbox collects the Pub/Sub messages that a shard sends to other nodes in one turn (pass of the
+// event loop), and hands them to the node's Broadcast together. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -41,7 +41,8 @@ class Outbox {
   void serve_peers();
   void follow_view();
 
-  // A message needs as many copies as a write, or it could be lost with this node after its reply.
+  // Returns how many nodes must have a message before its publisher gets the reply: W, but at most
+  // a majority of N. Otherwise the message could be lost with this node.
   unsigned needed_copies(coordinator::QuorumChoice quorums) const;
 
   void add(const PubsubMessage& message);
@@ -50,7 +51,8 @@ class Outbox {
   void add(const MessageRecord& record);
   // Calls `done` when everything that was added so far is delivered, as in Broadcast::send().
   void when_delivered(Delivered done);
-  // Returns whether there was anything to send. REQUIRES: no command is running.
+  // Hands the collected messages to the Broadcast, and returns whether there were any. REQUIRES: no
+  // command is running.
   bool flush();
 
   // Whether a client can subscribe to channels of these slots at once, and miss no later message.

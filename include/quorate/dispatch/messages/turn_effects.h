@@ -2,7 +2,8 @@
 // turn (Raft's log entry) with their changes commits (docs/internals/connections.md, "Effects").
 //
 // The messages are replicated with the turn, and broadcast after its commit. If the leader fails
-// first, the new leader broadcasts those of the turns that it has adopted. Thread: the shard's.
+// first, the new leader broadcasts those of the turns that it has *adopted*, which are the old
+// leader's turns that the election has kept. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -35,17 +36,19 @@ class TurnEffects final : public coordinator::TermObserver {
 
   // Publishes the event of a key in the slot.
   void publish(const PubsubMessage& message, uint16_t slot);
-  // Publishes a message of the running command. After set_request() it waits for the commit.
+  // Publishes a message of the running command. If set_request() has set a request, the message is
+  // sent only after that request's commit.
   void publish(const PubsubMessage& message);
   // Publishes a message on all nodes of this region, outside any turn.
   void publish_in_region(const PubsubMessage& message);
   // Sets the script or transaction that is running at the leader of its keys, or null.
   void set_request(const Request* request) { request_ = request; }
-  // Whether the present turn has messages.
+  // Whether the current turn has messages that are not yet queued for delivery.
   bool has_unopened() const { return !unopened_.empty(); }
   // The number of messages that scripts and transactions have published.
   uint64_t published() const { return published_; }
-  // While `messages` is not null, messages are appended to it instead, as in a prepare phase.
+  // While `messages` is not null, published messages are appended to it instead of being sent. A
+  // transaction uses this until it commits.
   void capture(std::string* messages) { captured_ = messages; }
   // Publishes what capture() has collected, after the messages of earlier turns.
   void publish_captured(std::string messages);

@@ -1,9 +1,9 @@
 // KeyEvents publishes keyspace notifications (notify-keyspace-events).
 //
 // The changes of a command are collected while it runs and published when it ends, under the event
-// names that Redis uses for that command. In a cluster, the event belongs to the turn of the change
-// (turn_effects.h), and a subscriber on any node receives the events of all keys. While the
-// directive is empty, this class does not listen for changes and costs nothing.
+// names that Redis uses for that command. In a cluster, an event is delivered only once its change
+// has committed (turn_effects.h), and a subscriber on any node receives the events of all keys.
+// While the directive is empty, this class does not listen for changes and costs nothing.
 //
 // Thread: the shard's. Source: Redis 7.2 notify.c.
 #pragma once
@@ -48,7 +48,7 @@ class KeyEvents final : private coordinator::KeyListener {
   void add_field(std::string_view field) {
     if (names_fields_ && pending()) changed_.back().fields.emplace_back(field);
   }
-  // Drops the collected events, so that a large value that arrives in parts has only one.
+  // Drops the collected events, so that a large value that arrives in parts causes only one event.
   void discard() { changed_.clear(); }
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);

@@ -2,7 +2,8 @@
 // which the client's node sent them (docs/internals/cluster.md, "Pipelines").
 //
 // Each batch names its unanswered predecessor, and is skipped unless that has run completely here.
-// The client's node then resends the requests in order, so it is safe to forget a connection.
+// The client's node then resends the skipped requests in order. So the shard may safely forget an
+// idle connection, which at worst causes a resend.
 //
 // Thread: the shard's.
 #pragma once
@@ -34,8 +35,9 @@ class BatchOrder {
   // Receives `run` or `skip`.
   using Resume = std::move_only_function<void(Verdict)>;
 
-  // Decides what happens to a batch that has arrived. `term` changes with each election. After one,
-  // the predecessor no longer counts as complete, because its writes may have been discarded.
+  // Decides what happens to a batch that has arrived. `term` changes with each election. After an
+  // election the predecessor no longer counts as complete, because its writes may have been
+  // discarded.
   Verdict enter(const BatchId& id, uint64_t term);
   // Calls `resume` when all earlier batches of the connection have left.
   void wait(const BatchId& id, Resume resume);

@@ -6,14 +6,15 @@
 //
 // On a lone node each request has one key, and runs as soon as that key is available. In a cluster
 // the requests of a batch run strictly in order, after the connection's earlier batches
-// (BatchOrder). Each must be admitted first (coordinator::Admission). While one waits, the loads
-// and quorum reads of the next ones are started, too. A write that turns out to change nothing has
-// no commit to prove that it read current data, so without a lease it runs again after a quorum
-// read. When a request is refused, the rest of its batch is skipped.
+// (BatchOrder). Each must be *admitted* first, which waits until its keys are loaded, unlocked and
+// current (coordinator::Admission). While one waits, the loads and quorum reads of the next ones
+// are started, too. A write that turns out to change nothing has no commit to prove that it read
+// current data, so without a lease it runs again after a quorum read. When a request is refused,
+// the rest of its batch is skipped.
 //
-// Replies wait for the cluster's W among the replicas of their batch. A request's own W is awaited
-// through CopyWaits, and replaces the cluster's if it is lower. While the link to a peer is
-// congested, that peer's requests are refused before they run.
+// Replies wait for the cluster's write quorum W among the replicas of their batch. If the client
+// has chosen its *own* W, that is awaited through CopyWaits, and replaces the cluster's if it is
+// lower. While the link to a peer is congested, that peer's requests are refused before they run.
 //
 // Thread: the sender's while it adds requests, and the shard's from start() on. After a sole batch
 // has ended, the run belongs to the receiver.
@@ -87,10 +88,12 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     batches_.emplace_back();
     return static_cast<Batch>(batches_.size() - 1);
   }
-  // Makes the batch run in order, even if the node has become a lone one meanwhile.
+  // Makes the batch run after the earlier batches of its connection (BatchOrder), even if the node
+  // has become a lone one meanwhile.
   void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
-  // Makes the batch record its replies as receipts (coordinator/election/receipts.h), after the
-  // `recorded` earlier ones. A batch without an id is a blocking pop, and records no null reply.
+  // Makes the batch record its replies in a replicated *receipt*, so that a retry after a failover
+  // is deduplicated (coordinator/election/receipts.h). The receipt already has `recorded` replies.
+  // A batch without a BatchId is a blocking pop, and does not record a null reply.
   void set_receipt(Batch batch, const coordinator::ReceiptId& id, uint8_t recorded = 0) {
     batches_[batch].receipt = id;
     batches_[batch].recorded_before = recorded;
@@ -136,8 +139,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Sets the executor on which batches end; the default is the run's own shard. REQUIRES: it
   // outlives the run.
   void set_receiver(runtime::Executor& receiver) { receiver_ = &receiver; }
-  // `ended` is called once, and reads the batch's replies. It must not own the run, which lives
-  // until it has returned.
+  // `ended` is called once, and reads the batch's replies. It must not own the run. The run stays
+  // alive until `ended` has returned.
   void on_ended(Batch batch, runtime::Task ended) { batches_[batch].ended = std::move(ended); }
   // REQUIRES: all keys are of the engine's shard, and every batch with requests has had on_ended().
   void start();
@@ -155,9 +158,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void fail_all(std::string_view text);
   // Returns the reply to a request, which is -TRYAGAIN if it was skipped.
   std::string_view reply(size_t i) const;
-  // Whether the request ran a script. Its error is then no refusal, since a script can return any.
+  // Whether the request ran a script. If so, an error reply does not mean that the request was
+  // refused, because a script can return any error.
   bool has_run_script(size_t i) const { return states_[i].has_run_script; }
-  // REQUIRES for these four: the batch has ended. replies() counts from its first request.
+  // REQUIRES for these four: the batch has ended. replies() returns how many of its requests, from
+  // the first on, have a reply.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
   size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }

@@ -1,4 +1,4 @@
-// These functions name the client that has caused an event in the log. Thread: the shard's.
+// These functions write log events that name the client which has caused them. Thread: the shard's.
 #pragma once
 
 #include <cstdint>

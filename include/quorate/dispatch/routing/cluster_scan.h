@@ -1,8 +1,8 @@
 // ClusterScan runs one call of SCAN in a cluster.
 //
 // The cursor (scan_cursor.h) is a position in the key space, which is ordered by slot and within a
-// slot by hash. A call goes to the leader of the cursor's slot, and scans the run of consecutive
-// slots that this node leads. If the run ends before COUNT keys are found, the call continues with
+// slot by hash. A call goes to the leader of the cursor's slot, and scans a *run*: the consecutive
+// slots that this leader has. If the run ends before COUNT keys are found, the call continues with
 // the next run, for kRunsMax runs at most. So a reply may have few keys or none, and still have a
 // cursor.
 //

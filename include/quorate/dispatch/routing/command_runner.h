@@ -65,15 +65,16 @@ class CommandRunner {
     work();
     is_accepted_ = was_accepted;
   }
-  // The speculation within which commands run now, or null.
+  // Returns the Speculation (an undoable run without locks) that is under way, or null.
   Speculation* speculation() const { return speculation_; }
   void set_speculation(Speculation* speculation) { speculation_ = speculation; }
-  // Identifies where the reply of the forwarded script that is running must be recorded.
+  // If a forwarded script is running, this says where its reply is recorded, so that a retry after
+  // a failover is deduplicated.
   const std::optional<RequestReceipt>& receipt() const { return receipt_; }
   void set_receipt(const std::optional<RequestReceipt>& receipt) { receipt_ = receipt; }
 
-  // Reserves journal space before a request that may write. If the disk is full, the store refuses
-  // writes from then on, so that the replies of this turn need not wait for space.
+  // Reserves journal space before a request that may write. If the disk is full, the store then
+  // refuses writes before they run. Otherwise their replies would have to wait for free space.
   void prepare_journal(const Request& request);
   // Returns true, and writes and counts the error, if the write command must not run: a key is too
   // long, the disk fails, or the memory is full.

@@ -10,9 +10,11 @@
 
 namespace quorate::redis {
 
-// Returns the replica sets whose quorums the reply must wait for. That is all of them without
-// strict writes, where a request may span groups. It is also all if the turn has keyspace events,
-// which wait for the whole turn and which the client's next write must not overtake.
+// Returns the replica sets (the nodes that store a slot) whose write quorums the reply must wait
+// for. That is normally only the set of the request's first slot. It is all sets if writes need no
+// majority, because a request may then span groups. It is also all sets if this turn of the event
+// loop has messages or keyspace events, which wait for the whole turn and which the client's next
+// write must not overtake.
 inline coordinator::ReplicaSets awaited_replica_sets(ShardEngine& engine, uint16_t first_slot) {
   const coordinator::ShardCluster& cluster = *engine.shard_cluster();
   if (!cluster.view()->may_discard_writes() || engine.effects().has_unopened()) {

@@ -14,8 +14,8 @@ inline uint64_t key_number(const object::Key& key) { return key.id(); }
 struct Destination {
   std::optional<object::NodeId> node;  // empty for this node
   unsigned shard = 0;
-  // The group of all keys in the batch, or 0 if writes need no majority. A batch has only one,
-  // because each group commits separately and has its own receipts.
+  // The group of slots that has all keys of the batch, or 0 if writes need no majority. A batch
+  // never spans groups, because each group commits separately and deduplicates its own retries.
   uint64_t group = 0;
 
   // The group is compared first, because it differs most often and is cheapest.

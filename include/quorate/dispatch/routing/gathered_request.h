@@ -61,7 +61,8 @@ class GatheredRequest {
   void refused(const Part& part, const runtime::Error& why);
   bool writes() const { return request_.request(0).spec->has(command_flag::kWrite); }
   uint64_t part_timeout_us() const;
-  // Leaves time for one node to time out and for another to be tried.
+  // The total timeout leaves time for one node to time out and for another to be tried, unless
+  // missing slots are left out.
   uint64_t timeout_us() const { return part_timeout_us() * (missing_ == Missing::fail ? 2 : 1); }
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
@@ -79,13 +80,14 @@ class GatheredRequest {
   runtime::Status status_;
 };
 
-// Whether the command's reply is merged from all nodes. Gather::sums merges only some numbers.
+// Whether the command's reply is merged from all nodes. Gather::sums does not count, because it
+// merges only some numbers of the reply, as for INFO.
 inline bool is_gathered(const CommandSpec& spec) {
   return spec.gather != Gather::none && spec.gather != Gather::sums;
 }
 // Whether the request is a read that covers only the keys of this node. That is so with
-// `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every master.
-// The replicas of a single leader have the same keys as their master.
+// `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every master. If
+// one node leads all slots, the others appear as its replicas, and so report all keys.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
   return engine.settings().redirects && !engine.cluster().view().has_one_leader() &&
          request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&

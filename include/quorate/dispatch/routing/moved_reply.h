@@ -11,8 +11,8 @@
 
 namespace quorate::redis {
 
-// Returns the text of the error, or nothing if this node serves the request: it is the right node,
-// the right node is not healthy, or the keys are in several slots.
+// Returns the text of the error. It returns nothing if this node serves the request, because it is
+// the right node, the right node is not healthy, or the keys are in several slots or colocated.
 std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
                                        const ClientState& client, const Request& request,
                                        cluster::EndpointType type);

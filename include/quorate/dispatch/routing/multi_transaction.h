@@ -1,9 +1,9 @@
 // This file has the commands that a connection queues between MULTI and EXEC, and the single
 // request, DYN.EXEC, into which EXEC turns them.
 //
-// DYN.EXEC names all keys first, so it is routed like any other command with several keys: to this
-// shard, to several shards, or to the nodes that lead the keys. There the watched keys are compared
-// and the commands run in order. Thread: the connection's shard.
+// DYN.EXEC lists all keys before its commands, so it is routed like any other command with several
+// keys: to this shard, to several shards, or to the nodes that lead the keys. There the versions of
+// the watched keys are checked, and the commands run in order. Thread: the connection's shard.
 #pragma once
 
 #include <list>
@@ -49,9 +49,10 @@ inline bool may_publish(const CommandSpec& spec) {
 // Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
 // or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
-// Whether the request is an internal client's EXEC, whose outcome must be recorded. That client
-// retries after -UNCERTAIN if it finds no effect, so the first attempt must not take effect later.
-// Within one group, elections ensure that without a record.
+// Whether the request is an internal client's EXEC. After -UNCERTAIN such a client retries if it
+// finds no effect, so the first attempt must never take effect later. An election ensures that
+// within one group if it discards uncommitted writes. Otherwise the EXEC needs the commit record of
+// a distributed transaction.
 inline bool needs_commit_record(const Request& request) {
   return request.by_internal_client && request.client != nullptr;
 }
@@ -64,7 +65,7 @@ class ExecRequest {
 
   const Request& request() const { return request_; }
   bool is_about_all() const { return about_all_; }
-  // Whether some command has CommandSpec::locks_matches.
+  // Whether some command also locks the keys that its query matches (CommandSpec::locks_matches).
   bool locks_matches() const { return locks_matches_; }
   bool may_write() const { return may_write_; }
 

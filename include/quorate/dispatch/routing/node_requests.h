@@ -43,10 +43,11 @@ using NodeCalls = runtime::Join<NodeResponse>;
 // node that the view shows as down is not waited for and is left out.
 NodeCalls call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
                            uint64_t timeout_us);
-// The same for a client's request.
+// Like call_other_nodes(), for a client's request.
 NodeCalls run_on_other_nodes(ShardEngine& engine, const Request& request,
                              uint64_t timeout_us = kNodeResponseTimeoutUs);
-// The same for a command, which is sent as PeerService::admin_command. The replies are in RESP2.
+// Like call_other_nodes(), for a command that is sent as PeerService::admin_command. The replies
+// are in RESP2.
 NodeCalls run_admin_command(ShardEngine& engine, Args args,
                             uint64_t timeout_us = kNodeResponseTimeoutUs);
 // Describes the first response that is missing or is an error reply, as in "node 10.0.0.2:6379 does

@@ -6,10 +6,11 @@
 //
 // The header of the request is a BatchId, and `ending` is a BatchEnding. The replies are in the
 // order of the commands. With PeerService::forward_with_receipt a ReceiptId follows the request,
-// and `ending` may have the flags below.
+// and `ending` may have the flags below. A *receipt* is the replicated record of a batch's replies,
+// by which a retry is deduplicated (coordinator/election/receipts.h).
 //
-// PeerService::forward_batches carries several such requests. Its response is streamed: each turn
-// sends the responses of the batches that have ended, in any order.
+// PeerService::forward_batches carries several such requests. Its response is streamed: each pass
+// of the event loop sends the responses of the batches that have ended, in any order.
 //
 //   requests  = (claim varint, ReceiptId if the claim is new, request sized) …
 //   responses = (index of the request varint, response sized) …
@@ -17,8 +18,8 @@
 // A claim is the 1-based index of a ReceiptId that batches of the call share, or 0 for no receipt.
 // A batch's receipt number is that ID's number plus the index of the batch.
 //
-// Decoding validates all input. A whole batch is malformed, and gets no response, if a command
-// is unknown, has no key, or belongs to another shard. Thread: the shard's.
+// Decoding validates all input. A whole batch is malformed, and gets no response, if a command is
+// unknown, has no key, or belongs to another shard. Thread: the shard's.
 #pragma once
 
 #include <memory>
@@ -42,7 +43,7 @@ inline constexpr uint8_t kBatchInDoubt = 0x80;
 
 // Decodes one command, adds it to the last batch of `run`, and returns its number of keys, or 0 if
 // it is malformed. `args` is scratch memory. All keys must belong to this shard, unless the command
-// is a script, which finds its keys itself, or has keys of other shards.
+// is a script or `remote_keys` has copies of the others.
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, RemoteKeys* remote_keys);
 

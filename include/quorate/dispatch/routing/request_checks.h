@@ -53,11 +53,11 @@ inline std::string misconf_text(const std::string& reason) {
 bool replies_anyway(const CommandSpec* spec, Replies replies);
 
 // Whether the reply is a refusal, which does not depend on the data. Any other error, such as
-// WRONGTYPE, may result from a write that never commits. So may any reply of a script.
+// WRONGTYPE, may have been caused by a write that never commits, and so may any reply of a script.
 bool is_independent_of_data(std::string_view reply);
 
-// Whether the request moves or copies a value that is too large for one turn. REQUIRES: its keys
-// are ready on this shard.
+// Whether the request moves or copies a value that is so large that it must be done in pieces.
+// REQUIRES: its keys are in memory and unlocked on this shard.
 bool transfers_large_value(ShardEngine& engine, const Request& request);
 
 }  // namespace quorate::redis

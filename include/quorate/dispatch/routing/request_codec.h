@@ -28,8 +28,9 @@ size_t request_bytes_max(const Request& request);
 void encode_request_head(const Request& request, object::PlaceWriter& out);
 void encode_request(const Request& request, object::PlaceWriter& out);
 void encode_request(const Request& request, std::string& out);
-// Decodes a request, without computing its keys. `args` receives its arguments, which view the
-// input. Returns nothing if it is malformed, or names a command or database that this node lacks.
+// Decodes a request, without computing its keys. `args` receives its arguments, which point into
+// the input. Returns nothing if it is malformed, or names a command or database that this node
+// lacks.
 std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
                                       std::vector<std::string_view>& args);
 

@@ -1,9 +1,10 @@
-// These functions commit a change of the users, function libraries, search indexes or
-// directives at a majority of the members (docs/internals/consensus.md, "Shared definitions").
+// These functions commit a change of the users, function libraries, search indexes or directives at
+// a majority of the members (docs/internals/consensus.md, "Shared definitions").
 //
-// The client's node is the proposer of CASPaxos (Rystsov, 2018). A majority promises its ballot and
-// reports their definitions. It computes the change from the newest ones, and a majority stores
-// that. Each version contains its ballot, so gossip may spread them freely.
+// The client's node is the proposer of CASPaxos (Rystsov, 2018). A majority of the members promises
+// its ballot and reports their definitions. The proposer computes the change from the newest ones,
+// and a majority stores that. The version of each definition contains its ballot, so gossip may
+// spread definitions in any order.
 //
 // Thread: the shard's.
 #pragma once
@@ -17,8 +18,8 @@
 
 namespace quorate::redis {
 
-// Calls `changed` when a majority has synced the change, and it is in effect on all reachable
-// nodes. `change` runs again if another node's change has come between.
+// Calls `changed` when a majority has the change on disk, and it is in effect on all reachable
+// nodes. `change` runs again if another node's change has come first.
 void commit_texts(ShardEngine& engine, cluster::TextKind kind, TextChange change,
                   TextsChanged changed);
 // Like the above, for a command: it then sends the client `reply` or the error.

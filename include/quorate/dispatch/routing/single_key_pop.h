@@ -75,7 +75,7 @@ class SingleKeyPop {
 };
 
 inline storage::ElementType awaited_type(const CommandSpec& spec) {
-  // XREADGROUP is also woken if the key is removed.
+  // XREADGROUP waits for any change, because it must also be woken if the key is removed.
   if (SingleKeyPop::reads_streams(spec) && spec.may_write()) return KeyWaits::kAnyChange;
   return spec.type->tag;
 }
@@ -123,8 +123,8 @@ class StreamReplies {
   }
   // The result is empty if no stream had entries or an error.
   std::string joined() const {
-    // Entries that were delivered to a consumer group are not delivered again, so they take
-    // precedence over an error.
+    // If entries were delivered to a consumer group, they are returned instead of an error of
+    // another stream, because they would not be delivered again.
     const bool delivered = count_ != 0 && is_of_group_;
     if (count_ == 0 || (!error_.empty() && !delivered)) return error_;
     return (is_resp3_ ? '%' : '*') + std::to_string(count_) + "\r\n" + streams_;

@@ -5,10 +5,10 @@
 //   response = the part: a reply in the form that CommandSpec::gather specifies, or an error
 //
 // The node gathers the part from its own shards, for all of the slots or for none. It responds with
-// -TRYAGAIN unless it leads every one of them, so no slot is covered twice or missed even if
-// two nodes have different views of the cluster. It does the same until it has caught up on the
-// slots, so no acknowledged key is missed. If the part is too large for one message, the response
-// is "-SPLIT n", and the sender requests about an n-th of the slots at a time.
+// -TRYAGAIN unless it leads every one of them, so no slot is covered twice or missed even if two
+// nodes have different views of the cluster. It also responds so until the slots are *settled*,
+// which means that it has all their acknowledged changes. If the part is too large for one message,
+// the response is "-SPLIT n", and the sender requests about an n-th of the slots at a time.
 //
 // Decoding validates all input, and a malformed request gets no response. Thread: the shard's.
 #pragma once
@@ -63,14 +63,14 @@ std::string encode_slot_request(const object::SlotSet& slots, const Request& req
 // Returns null if the request is malformed. The result views `body`.
 std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine);
 
-// Waits until the prepared transactions that these slots have now are applied or aborted, because
-// their clients may already have a reply. Returns false after the timeout. They wait for no lock,
-// so a caller that holds locks cannot deadlock.
+// Waits until the distributed transactions that are now prepared in these slots are applied or
+// aborted, because their clients may already have a reply. Returns false after the timeout. Those
+// transactions need no further lock, so a caller that holds locks cannot deadlock.
 runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 
-// Runs the request for these slots on every shard of this node, whichever node leads them. `done`
-// gets the part after the commit of this turn.
+// Runs the request for these slots on every shard of this node, even if other nodes lead them.
+// `done` gets the part once this shard's changes so far have committed.
 void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done);
 

@@ -1,10 +1,10 @@
 // Speculation runs a script, or an EXEC with scripts, on one shard without locks, although it is
 // not known yet which keys it will use (docs/internals/execution.md, "Scripts").
 //
-// If the commands end within the turn and have found all their keys here, their changes take effect
-// together. Otherwise the speculation is abandoned: its changes are undone, its Pub/Sub messages
-// are dropped, its commands leave the statistics, and the caller runs the request again as a
-// distributed transaction.
+// If the commands end without yielding and have found all their keys here, their changes take
+// effect together. Otherwise the speculation is abandoned: its changes are undone, its Pub/Sub
+// messages are dropped, its commands are removed from the statistics, and the caller runs the
+// request again as a distributed transaction.
 //
 // It lives on the stack, and CommandRunner::speculation() returns it meanwhile. Thread: the
 // shard's.
@@ -23,7 +23,8 @@ class ShardEngine;
 
 class Speculation {
  public:
-  // REQUIRES: no other speculation and no prepare is under way, and end() follows.
+  // REQUIRES: no other speculation is under way, no transaction is preparing its commands, and
+  // end() follows.
   Speculation(ShardEngine& engine, const Request& request);
   Speculation(const Speculation&) = delete;
   Speculation& operator=(const Speculation&) = delete;

@@ -44,11 +44,12 @@ class SplitRequest {
   // Whether the command can be split and has the right number of arguments for each key. If the
   // number is wrong, the command runs whole and its handler reports the error.
   static bool divides(const Request& request);
-  // Whether the request must be split and lose its atomicity: its connection has other quorums than
-  // the cluster, it is a read with R + W <= N, or one of its keys has stand-ins.
+  // Whether the request must be split and lose its atomicity. That is so if its connection has
+  // lower quorums than the cluster, if it is a read that needs a quorum read, or if a key has
+  // stand-ins (the fallback nodes of a sloppy quorum).
   static bool must_run_per_key(ShardEngine& engine, const Request& request);
-  // Whether a later attempt may succeed after this error. Sloppy keys get stand-ins as soon as the
-  // failure of their replicas is detected.
+  // Whether a later attempt may succeed after this error. That includes -NOQUORUM for keys with a
+  // sloppy quorum, which get fallback nodes as soon as the failure of their replicas is detected.
   static bool may_retry(ShardEngine& engine, const Request& request, ErrorCode code);
   // `reply_sink` gets the combined reply. REQUIRES: divides(request), and the request's arguments
   // and keys stay valid until the last part() has been used.

@@ -1,4 +1,5 @@
-// TurnBatches collects the batches that other nodes forward to a shard in one turn.
+// TurnBatches collects the batches that other nodes forward to a shard in one turn (pass of the
+// event loop).
 //
 // They go into a few shared BatchRuns, one batch per sender, and start at the end of the turn. So
 // memory is allocated and the commit is awaited once per run instead of once per connection, and

@@ -31,8 +31,8 @@ struct CommitPlan {
   std::vector<Parcel> branches;               // all that have locks
   std::string effects = {};                   // DecisionEffects
   std::optional<uint16_t> receipt_slot = {};  // If it is set, this slot of the origin decides.
-  bool has_large_values = false;              // A participant may have to spill one first.
-  bool may_skip_syncs = false;                // A power cut may undo it in only some groups.
+  bool has_large_values = false;              // These are written first (value_spill.h).
+  bool may_skip_syncs = false;                // No fsync is needed between the phases.
 };
 
 }  // namespace quorate::redis

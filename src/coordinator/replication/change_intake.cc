@@ -123,9 +123,9 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   // Whether the batch must wait for free memory. With `maxmemory`, a shortage delays only batches
-  // with ChangeSender::repairs, so that one slow disk does not delay other writers. Without
-  // `maxmemory` it delays all, or the kernel might kill the process. Every batch waits while
-  // compression lags, because that is brief and avoids needless evictions.
+  // with ChangeSender::repairs, which include a leader's turns. Without `maxmemory` it delays all,
+  // or the kernel might kill the process. Every batch waits while compression lags, because that is
+  // brief and avoids needless evictions.
   bool waits_for_memory() const {
     if (!memory_waiters().empty() || memory_waiters().is_compressor_behind()) return true;
     const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;

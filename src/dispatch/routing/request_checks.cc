@@ -125,7 +125,7 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
   if (spec->has(command_flag::kProtected) && !settings.debug_allowed &&
       !(settings.debug_allowed_local && is_local(client))) {
     return refuse(
-        "ERR " + upper(spec->name) +
+        "ERR " + runtime::upper_case(spec->name) +
         " command not allowed. If the enable-debug-command option is set to \"local\", you "
         "can run it from a local connection, otherwise you need to set this option in the "
         "configuration file, and then restart the server.");

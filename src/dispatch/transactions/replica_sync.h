@@ -30,7 +30,8 @@ enum class SyncedBy : uint8_t {
   all_replicas,
 };
 // Waits until the slots' replicas have synced as `wanted` says. It never fails: if too few replicas
-// confirm the record, it ends once all have responded or timed out.
+// confirm the record, it ends once all have responded or timed out. These include the leader, which
+// has the record.
 runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted);
 // Syncs this replica's journal for sync_replicas(). The verdict is `done` if that journal has the

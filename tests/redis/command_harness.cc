@@ -22,9 +22,9 @@ std::string encode_request(const Words& words) {
   return bytes;
 }
 
-// ---- Connection
+// ---- TestClient
 
-Connection::Connection(CommandHarness& harness, unsigned shard, uint64_t id)
+TestClient::TestClient(CommandHarness& harness, unsigned shard, uint64_t id)
     : harness_(harness), shard_(shard), id_(id) {
   sim::SimLoop& loop = *harness.rig().shards[shard].loop;
   loop.post([&loop, wire = wire_, engine = &harness.engine(shard), id] {
@@ -33,14 +33,14 @@ Connection::Connection(CommandHarness& harness, unsigned shard, uint64_t id)
   EXPECT_TRUE(harness.run_until([this] { return wire_->stream != nullptr; }));
 }
 
-void Connection::send(std::string_view bytes) {
+void TestClient::send(std::string_view bytes) {
   wire_->to_server.append(bytes);
   if (wire_->stream != nullptr) {
     wire_->stream->in_turn([](MemoryStream& stream) { stream.deliver(); });
   }
 }
 
-std::string Connection::reply() {
+std::string TestClient::reply() {
   size_t size = 0;
   sim::SimWorld& world = harness_.rig().world;
   world.run_until([&] { return (size = reply_bytes(wire_->to_client)) != 0; },
@@ -50,16 +50,16 @@ std::string Connection::reply() {
   return bytes;
 }
 
-void Connection::close() {
+void TestClient::close() {
   if (wire_->stream != nullptr) wire_->stream->close();
 }
 
-void Connection::end_input() {
+void TestClient::end_input() {
   if (wire_->stream == nullptr) return;
   wire_->stream->in_turn([](MemoryStream& stream) { stream.end_input(); });
 }
 
-void Connection::set_room(size_t bytes) {
+void TestClient::set_room(size_t bytes) {
   wire_->room_bytes = bytes;
   if (wire_->stream == nullptr || !wire_->stream->writing()) return;
   wire_->stream->in_turn([](MemoryStream& stream) {
@@ -112,8 +112,8 @@ void CommandHarness::restart() {
   start();
 }
 
-std::unique_ptr<Connection> CommandHarness::connect(unsigned shard) {
-  return std::make_unique<Connection>(*this, shard, ++clients_);
+std::unique_ptr<TestClient> CommandHarness::connect(unsigned shard) {
+  return std::make_unique<TestClient>(*this, shard, ++clients_);
 }
 
 void CommandHarness::apply(const EngineSettings& settings) {

@@ -30,9 +30,9 @@ std::string encode_request(const Words& words);
 class CommandHarness;
 
 // The client's end of a connection.
-class Connection {
+class TestClient {
  public:
-  Connection(CommandHarness& harness, unsigned shard, uint64_t id);
+  TestClient(CommandHarness& harness, unsigned shard, uint64_t id);
 
   // Sends bytes, which arrive in one read as far as they fit.
   void send(std::string_view bytes);
@@ -71,8 +71,8 @@ class CommandHarness {
 
   // On a connection of shard 0 that is always there.
   std::string run(const Words& words) { return connection_->run(words); }
-  Connection& connection() { return *connection_; }
-  std::unique_ptr<Connection> connect(unsigned shard = 0);
+  TestClient& connection() { return *connection_; }
+  std::unique_ptr<TestClient> connect(unsigned shard = 0);
 
   // The process ends, with everything saved, and starts anew: every key is cold, connections have
   // ended.
@@ -104,7 +104,7 @@ class CommandHarness {
   std::unique_ptr<sim::SimLoop> control_loop_;
   FakeServerControl control_;
   std::vector<std::unique_ptr<server::ShardAssembly>> assemblies_;
-  std::unique_ptr<Connection> connection_;
+  std::unique_ptr<TestClient> connection_;
   uint64_t clients_ = 0;
 };
 

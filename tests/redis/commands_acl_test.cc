@@ -28,7 +28,7 @@ class AclCommands : public testing::TestWithParam<unsigned> {
     return run(rules);
   }
   // On the last shard, whose keys most others are not.
-  std::unique_ptr<Connection> connect(const std::string& user = "") {
+  std::unique_ptr<TestClient> connect(const std::string& user = "") {
     auto client = harness_.connect(GetParam() - 1);
     if (!user.empty()) {
       EXPECT_EQ(client->run({"AUTH", user, "any"}), kOk);

@@ -16,7 +16,7 @@ class ClientCommands : public testing::TestWithParam<unsigned> {
  protected:
   std::string run(const Words& words) { return harness_.run(words); }
   // On the last shard, whose keys most others are not.
-  std::unique_ptr<Connection> connect() { return harness_.connect(GetParam() - 1); }
+  std::unique_ptr<TestClient> connect() { return harness_.connect(GetParam() - 1); }
 
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = GetParam()}};
 };

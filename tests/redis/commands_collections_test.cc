@@ -27,8 +27,8 @@ class CollectionCommands : public testing::TestWithParam<unsigned> {
   }
 
   CommandHarness harness_{{.shards = GetParam()}};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
-  std::unique_ptr<Connection> third_ = harness_.connect(0);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> third_ = harness_.connect(0);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, CollectionCommands, testing::Values(1U, 3U));
 
@@ -294,7 +294,7 @@ TEST_P(CollectionCommands, WhoIsServedFromOneKeyLeavesTheOtherToTheNext) {
 }
 
 TEST_P(CollectionCommands, WhoTakesManyElementsWaitsForItsTurn) {
-  std::vector<std::unique_ptr<Connection>> clients;
+  std::vector<std::unique_ptr<TestClient>> clients;
   for (const char* count : {"1", "10", "10", "1"}) {
     clients.push_back(harness_.connect(static_cast<unsigned>(clients.size()) % GetParam()));
     clients.back()->send({"BLMPOP", "0", "2", "q1", "q2", "LEFT", "COUNT", count});

@@ -67,7 +67,7 @@ TEST_F(ConnectionCommands, Select) {
 }
 
 TEST_F(ConnectionCommands, SelectWithinAPipeline) {
-  Connection& client = harness_.connection();
+  TestClient& client = harness_.connection();
   client.send(encode_request({"SET", "k", "0"}) + encode_request({"SELECT", "1"}) +
               encode_request({"GET", "k"}) + encode_request({"SET", "k", "1"}) +
               encode_request({"SELECT", "0"}) + encode_request({"GET", "k"}));
@@ -76,7 +76,7 @@ TEST_F(ConnectionCommands, SelectWithinAPipeline) {
 }
 
 TEST_F(ConnectionCommands, QuitAnswersAndCloses) {
-  Connection& client = harness_.connection();
+  TestClient& client = harness_.connection();
   client.send(encode_request({"PING"}) + encode_request({"QUIT"}) + encode_request({"PING"}));
   harness_.settle();
   EXPECT_EQ(client.received(), "+PONG\r\n" + kOk);
@@ -173,7 +173,7 @@ TEST(Authentication, ResetForgetsIt) {
 
 TEST(Authentication, LargeRequestsAreRefusedBeforeIt) {
   CommandHarness harness({}, with_password("secret"));
-  Connection& client = harness.connection();
+  TestClient& client = harness.connection();
   client.send(std::string_view("*11\r\n"));
   harness.settle();
   EXPECT_EQ(client.received(), error("ERR Protocol error: unauthenticated multibulk length"));
@@ -269,7 +269,7 @@ TEST(ClientList, ShowsTheClientsOfEveryShardInOrder) {
   CommandHarness harness({.shards = 3});
   const auto second = harness.connect(2);
   const auto third = harness.connect(1);
-  for (Connection* asking : {&harness.connection(), second.get(), third.get()}) {
+  for (TestClient* asking : {&harness.connection(), second.get(), third.get()}) {
     const std::string list = asking->run({"CLIENT", "LIST"});
     EXPECT_THAT(list, MatchesRegex("\\$[0-9]+\r\nid=1 [^\n]+\nid=2 [^\n]+\nid=3 [^\n]+\n\r\n"));
   }
@@ -302,7 +302,7 @@ TEST(ClientList, KeepsItsPlaceAmongReplies) {
   CommandHarness harness({.shards = 2});
   const std::string here = harness.rig().name_on(0);
   const std::string there = harness.rig().name_on(1);
-  Connection& client = harness.connection();
+  TestClient& client = harness.connection();
   client.send(encode_request({"SET", there, "1"}) + encode_request({"CLIENT", "LIST"}) +
               encode_request({"PING"}) + encode_request({"GET", there}) +
               encode_request({"GET", here}));

@@ -22,7 +22,7 @@ class FunctionCommands : public testing::TestWithParam<unsigned> {
   std::string run(const Words& words) { return harness_.run(words); }
 
   CommandHarness harness_{{.shards = GetParam()}};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, FunctionCommands, testing::Values(1U, 3U));
 

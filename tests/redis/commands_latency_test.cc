@@ -147,7 +147,7 @@ class Monitor : public testing::TestWithParam<unsigned> {
   std::string run(const Words& words) { return harness_.run(words); }
 
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = GetParam()}};
-  std::unique_ptr<Connection> monitor_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> monitor_ = harness_.connect(GetParam() - 1);
 };
 
 INSTANTIATE_TEST_SUITE_P(Shards, Monitor, testing::Values(1u, 3u));

@@ -19,15 +19,15 @@ std::string message(const std::string& channel, const std::string& text) {
 class PublishingCommands : public testing::TestWithParam<unsigned> {
  protected:
   std::string run(const Words& words) { return harness_.run(words); }
-  void subscribe(Connection& client, const Words& words) {
+  void subscribe(TestClient& client, const Words& words) {
     client.send(words);
     harness_.settle();
     for (size_t i = 1; i < words.size(); ++i) client.reply();
   }
 
   CommandHarness harness_{{.shards = GetParam()}};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
-  std::unique_ptr<Connection> third_ = harness_.connect(0);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> third_ = harness_.connect(0);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, PublishingCommands, testing::Values(1U, 3U));
 

@@ -17,7 +17,7 @@ class ScriptCommands : public testing::TestWithParam<unsigned> {
   std::string run(const Words& words) { return harness_.run(words); }
 
   CommandHarness harness_{{.shards = GetParam()}};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, ScriptCommands, testing::Values(1U, 3U));
 
@@ -168,7 +168,7 @@ TEST_P(ScriptCommands, WaitTogetherForAnOperationThatHasTheirKeys) {
     } else {
       lock_table.arrive([&] { lock_table.acquire(key.slot, {&key, 1}, [] {}); });
     }
-    std::vector<std::unique_ptr<Connection>> clients;
+    std::vector<std::unique_ptr<TestClient>> clients;
     for (unsigned i = 0; i < 4; ++i) {
       clients.push_back(harness_.connect(i % GetParam()));
       clients.back()->send(Words{"EVAL", add, "2", "{k}1", "{k}2"});

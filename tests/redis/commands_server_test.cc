@@ -37,7 +37,7 @@ INSTANTIATE_TEST_SUITE_P(Shards, ServerCommands, testing::Values(1u, 3u));
 // ---- saving
 
 TEST_P(ServerCommands, SaveAnswersWhenEverythingIsSaved) {
-  Connection& client = harness_.connection();
+  TestClient& client = harness_.connection();
   client.send(Words{"SAVE"});
   harness_.settle();
   EXPECT_EQ(client.received(), "");

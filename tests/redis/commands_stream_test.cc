@@ -23,8 +23,8 @@ class StreamCommands : public testing::TestWithParam<unsigned> {
   void add(const std::string& id) { ASSERT_EQ(run({"XADD", "s", id, "f", id}), bulk(id)); }
 
   CommandHarness harness_{{.shards = GetParam()}};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
-  std::unique_ptr<Connection> third_ = harness_.connect(0);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> third_ = harness_.connect(0);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, StreamCommands, testing::Values(1U, 3U));
 

@@ -35,7 +35,7 @@ class SwapDb : public testing::TestWithParam<unsigned> {
 
   static constexpr const char* kKeys[] = {"a", "b", "c", "d"};  // on any shard
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = GetParam()}};
-  std::unique_ptr<Connection> first_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> first_ = harness_.connect(GetParam() - 1);
 };
 
 INSTANTIATE_TEST_SUITE_P(Shards, SwapDb, testing::Values(1u, 3u));
@@ -108,7 +108,7 @@ TEST_P(SwapDb, ClientsAreToldTheNumbersThatTheyKnow) {
 TEST_P(SwapDb, WatchedKeysOfBothCountAsChanged) {
   EXPECT_EQ(run({"SET", "only", "v"}), kOk);
   for (const auto& [key, stops] : {std::pair("a", true), {"only", true}, {"none", false}}) {
-    for (Connection* const client : {&harness_.connection(), first_.get()}) {
+    for (TestClient* const client : {&harness_.connection(), first_.get()}) {
       ASSERT_EQ(client->run({"WATCH", key}), kOk);
       ASSERT_EQ(run({"SWAPDB", "0", "1"}), kOk);
       ASSERT_EQ(client->run({"MULTI"}), kOk);

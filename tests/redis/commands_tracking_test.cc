@@ -20,7 +20,7 @@ class TrackingCommands : public testing::TestWithParam<unsigned> {
  protected:
   std::string run(const Words& words) { return harness_.run(words); }
   // Connects a client that speaks RESP3 and tracks keys as the options say.
-  std::unique_ptr<Connection> track(const Words& options, unsigned shard = 0) {
+  std::unique_ptr<TestClient> track(const Words& options, unsigned shard = 0) {
     auto client = harness_.connect(shard);
     client->run({"HELLO", "3"});
     Words command{"CLIENT", "TRACKING", "ON"};
@@ -29,7 +29,7 @@ class TrackingCommands : public testing::TestWithParam<unsigned> {
     return client;
   }
   // What has come when nothing more comes.
-  std::string received(Connection& client) {
+  std::string received(TestClient& client) {
     harness_.settle();
     std::string text;
     while (!client.received().empty()) text += client.reply();

@@ -29,7 +29,7 @@ class TransactionCommands : public testing::TestWithParam<unsigned> {
   }
 
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = GetParam()}, debug_allowed()};
-  std::unique_ptr<Connection> other_ = harness_.connect(GetParam() - 1);
+  std::unique_ptr<TestClient> other_ = harness_.connect(GetParam() - 1);
 };
 INSTANTIATE_TEST_SUITE_P(Shards, TransactionCommands, testing::Values(1U, 3U));
 
@@ -237,7 +237,7 @@ TEST_P(TransactionCommands, HaveAnyNumberOfCommandsAboutAllKeys) {
   run({"SET", "key", "1"});
   std::string requests = encode_request({"MULTI"});
   for (int i = 0; i < kCommands; ++i) requests += encode_request({"DBSIZE"});
-  Connection& client = harness_.connection();
+  TestClient& client = harness_.connection();
   client.send(requests);
   for (int i = 0; i <= kCommands; ++i) client.reply();
   std::string sizes = "*" + std::to_string(kCommands) + "\r\n";

@@ -101,7 +101,7 @@ class ScanGuarantee : public testing::TestWithParam<Setup> {
 
   mutable CommandHarness harness_{
       coordinator::ShardRigOptions{.shards = GetParam().shards, .seed = GetParam().seed}};
-  std::unique_ptr<Connection> other_ = harness_.connect(0);
+  std::unique_ptr<TestClient> other_ = harness_.connect(0);
   std::unique_ptr<runtime::Random> random_;
   std::set<std::string> stable_;
 };

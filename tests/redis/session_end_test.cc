@@ -13,7 +13,7 @@ namespace {
 
 class SessionEnd : public testing::Test {
  protected:
-  Connection& client() { return harness_.connection(); }
+  TestClient& client() { return harness_.connection(); }
   std::string name_on(unsigned shard) { return harness_.rig().name_on(shard, 0); }
 
   CommandHarness harness_{{.shards = 2}};
@@ -79,7 +79,7 @@ TEST_F(SessionEnd, WhatIsBehindACommandThatWaitsGoesWithTheClient) {
   popping->send(encode_request({"BLPOP", queue, "0"}) + encode_request({"INCR", counter}));
   waiting->send(encode_request({"WAIT", "1", "0"}) + encode_request({"INCR", counter}));
   harness_.settle();
-  for (Connection* const one : {popping.get(), waiting.get()}) {
+  for (TestClient* const one : {popping.get(), waiting.get()}) {
     one->end_input();
     harness_.settle();
     EXPECT_TRUE(one->ended());

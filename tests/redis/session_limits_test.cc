@@ -34,7 +34,7 @@ class ClientLimits : public testing::TestWithParam<unsigned> {
     return bytes;
   }
   // Returns a client that has sent the bytes and reads nothing.
-  std::unique_ptr<Connection> stalled_after(const std::string& bytes) {
+  std::unique_ptr<TestClient> stalled_after(const std::string& bytes) {
     auto client = harness_.connect();
     client->set_room(0);
     client->send(bytes);

@@ -20,11 +20,11 @@ class SessionTest : public testing::Test {
   void make(coordinator::ShardRigOptions options, EngineSettings settings = {}) {
     harness_ = std::make_unique<CommandHarness>(options, settings);
   }
-  Connection& client() { return harness_->connection(); }
+  TestClient& client() { return harness_->connection(); }
   std::string run(const Words& words) { return harness_->run(words); }
   std::string name_on(unsigned shard, unsigned i = 0) { return harness_->rig().name_on(shard, i); }
   // Sends the requests in one write and gives all that was answered.
-  std::string pipeline(Connection& connection, const std::vector<Words>& requests) {
+  std::string pipeline(TestClient& connection, const std::vector<Words>& requests) {
     std::string bytes;
     for (const Words& request : requests) bytes += encode_request(request);
     connection.send(bytes);
@@ -57,7 +57,7 @@ TEST_F(SessionTest, OneTurnTakesTheRequestsOfManyConnections) {
   constexpr int kRequests = 10;  // more than one batch in all
   std::string pipeline_of_one;
   for (int i = 0; i < kRequests; ++i) pipeline_of_one += encode_request({"INCR", "n"});
-  std::vector<std::unique_ptr<Connection>> connections;
+  std::vector<std::unique_ptr<TestClient>> connections;
   for (int i = 0; i < kConnections; ++i) connections.push_back(harness_->connect());
   for (const auto& connection : connections) connection->send(pipeline_of_one);
   int expected = 0;
@@ -521,7 +521,7 @@ TEST_F(SessionTest, AFullDiskRefusesTheRestOfALargeTurn) {
     harness_->rig().files.fail_randomly(sim::FileOperation::allocate, ENOSPC, 1);
     const std::string key = name_on(shard), value(1000, 'x');
     ASSERT_EQ(run({"SET", key, std::string(900'000, 'x')}), kOk);
-    std::vector<std::unique_ptr<Connection>> writers;
+    std::vector<std::unique_ptr<TestClient>> writers;
     for (int i = 0; i < 200; ++i) writers.push_back(harness_->connect());
     for (const auto& writer : writers) writer->send(Words{"SET", key, value});
     std::string reply;
@@ -563,8 +563,8 @@ TEST_F(SessionTest, MsetIsAtomicForEveryReader) {
   const std::string far = name_on(1);
   run({"MSET", near, "0", far, "0"});
   harness_->restart();
-  std::vector<std::unique_ptr<Connection>> writers;
-  std::vector<std::unique_ptr<Connection>> readers;
+  std::vector<std::unique_ptr<TestClient>> writers;
+  std::vector<std::unique_ptr<TestClient>> readers;
   for (unsigned i = 0; i < 6; ++i) {
     writers.push_back(harness_->connect(i % 2));
     readers.push_back(harness_->connect(i % 2));

@@ -23,7 +23,7 @@ INSTANTIATE_TEST_SUITE_P(Shards, FullTurns, testing::Values(0U, 1U));
 TEST_P(FullTurns, StartNoFurtherWriteAndKeepTheOrder) {
   constexpr unsigned kClients = 40, kAppends = 200;
   constexpr int64_t kValueBytes = 3000;
-  std::vector<std::unique_ptr<Connection>> clients;
+  std::vector<std::unique_ptr<TestClient>> clients;
   for (unsigned i = 0; i < kClients; ++i) {
     const std::string key = harness_.rig().name_on(GetParam(), i);
     ASSERT_EQ(harness_.run({"SET", key, std::string(kValueBytes, 'v')}), kOk);

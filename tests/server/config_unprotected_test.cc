@@ -1,4 +1,5 @@
 // Directives that protect something in Redis either work or are refused.
+#include <format>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
@@ -40,7 +41,7 @@ TEST(MissingProtections, AreRefusedAtTheStartAndByConfigSet) {
   for (const redis::Settings::Change& change : changes) {
     const std::string name(change.first), value(change.second);
     EXPECT_THAT(refusal_of({"--" + name, value}),
-                testing::HasSubstr("'" + name + " " + value + "' is not supported"));
+                testing::HasSubstr(std::format("'{} {}' is not supported", name, value)));
     EXPECT_FALSE(store.set({&change, 1})) << name;
   }
 }

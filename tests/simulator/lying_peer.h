@@ -21,7 +21,7 @@ namespace quorate::sim {
 
 class LyingPeer final : private cluster::PeerDirectory {
  public:
-  static constexpr uint8_t kServices = 64;
+  static constexpr uint8_t kServices = 128;
   // The node waits for a silent peer as for one that runs a long command.
   static constexpr uint64_t kPatienceUs = 20'000'000 + cluster::CallTimeout::kBusyUsMax;
 

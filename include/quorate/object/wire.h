@@ -194,9 +194,8 @@ Message read(object::ByteReader& in) {
 template <class Message>
 std::optional<Message> decode(std::string_view bytes) {
   object::ByteReader in(bytes);
-  std::optional<Message> message(std::in_place);
-  Reader{in}(*message);
-  if (!in.finished()) message.reset();
+  auto message = read<Message>(in);
+  if (!in.finished()) return std::nullopt;
   return message;
 }
 

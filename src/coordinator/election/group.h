@@ -173,7 +173,7 @@ class Group {
   uint64_t role_since_us_ = 0;  // when this node has last become a candidate
   runtime::Async<runtime::Status> campaign_;
   std::optional<Candidature> candidature_;  // It lasts while the view names this node.
-  // The next members belong to the last term that this node has won. `log_` outlives the term,
+  // The log of the last term that this node has won. It outlives the term,
   // because turns in flight may still commit.
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`

@@ -231,9 +231,9 @@ void Broadcast::deliver_next(Copy& copy) {
   if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
     delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
   }
-  // The members for which the sender did not wait count as lagging here too. They have caught up
-  // once they have this node's next entry, which depends on this one. If such a member responds,
-  // that entry is sent now.
+  // The sender did not wait for these members, so they count as lagging here too, until they have
+  // delivered this node's next entry, which depends on `entry`. If one of them is reachable, the
+  // wait for a delivery makes the outbox send that entry now, even if it is empty.
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
     note_behind(node, own_->end());

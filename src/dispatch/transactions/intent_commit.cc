@@ -15,7 +15,7 @@ namespace {
 
 using runtime::Async;
 using CommitKind = CommitRequest::Kind;
-using CommitOutcome = TransactionParticipant::Outcome;
+using StepOutcome = TransactionParticipant::Outcome;
 
 // After this long the client gets -UNCERTAIN, and the participants complete the transaction.
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
@@ -134,7 +134,7 @@ StepRequest request_to(const Destination& to, const CommitRequest& request) {
 }
 
 CommitVerdict verdict_in(const StepResponse& response) {
-  if (response.outcome != CommitOutcome::done || response.body.size() != 1) {
+  if (response.outcome != StepOutcome::done || response.body.size() != 1) {
     return CommitVerdict::unknown;
   }
   return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::advancing);
@@ -145,11 +145,11 @@ Async<bool> call_participants(ShardEngine& origin, CommitRequests requests) {
   co_return std::ranges::count(verdicts, CommitVerdict::done) == std::ssize(verdicts);
 }
 
-Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
+Async<StepOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   if (plan.has_large_values) {
     const bool has_spilled =
         co_await call_branches(origin, plan, nullptr, {CommitKind::spill, plan.commit});
-    if (!has_spilled) co_return CommitOutcome::refused;
+    if (!has_spilled) co_return StepOutcome::refused;
   }
   const Parcel* const decider = choose_decider(plan, origin.shard());
   uint16_t deciding_slot = plan.receipt_slot.value_or(0);
@@ -161,8 +161,8 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
     groups = one_slot_per_group(origin, changed);
   request.syncs = groups.size() > 1;
   const bool is_prepared = co_await call_branches(origin, plan, decider, request);
-  if (!is_prepared) co_return CommitOutcome::refused;
-  if (decider == nullptr) co_return CommitOutcome::done;
+  if (!is_prepared) co_return StepOutcome::refused;
+  if (decider == nullptr) co_return StepOutcome::done;
 
   request.kind = CommitKind::decide;
   request.slots = std::move(changed);
@@ -170,14 +170,14 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   Async<CommitVerdict> deciding = decide(origin, decider->to, request);
   request.effects.clear();
   const CommitVerdict verdict = co_await deciding;
-  if (verdict == CommitVerdict::aborted) co_return CommitOutcome::refused;
-  if (verdict == CommitVerdict::unknown) co_return CommitOutcome::uncertain;
+  if (verdict == CommitVerdict::aborted) co_return StepOutcome::refused;
+  if (verdict == CommitVerdict::unknown) co_return StepOutcome::uncertain;
 
   request.kind = CommitKind::apply;
   release_readers(origin, plan, request);
   if (verdict == CommitVerdict::done) request.slots = changed_slots(plan, decider);
   const bool is_applied = co_await apply_until_timeout(origin, request);
-  if (!is_applied) co_return CommitOutcome::uncertain;
+  if (!is_applied) co_return StepOutcome::uncertain;
 
   request.kind = CommitKind::forget;
   request.slots.clear();
@@ -186,7 +186,7 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   } else {
     forget_outcome(origin, request);
   }
-  co_return CommitOutcome::done;
+  co_return StepOutcome::done;
 }
 
 Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,

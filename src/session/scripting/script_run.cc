@@ -404,7 +404,7 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
                   request_.restricted_as};
   request.may_exceed_memory = request_.may_exceed_memory || effects_ != Effects::none ||
                               script_->has(script_flag::kAllowOom);
-  // A query over all keys runs under the script's locks.
+  // A query that reads on all shards, such as TS.MRANGE, runs under the script's locks.
   if (spec.gather == Gather::by_handler && !spec.may_write()) request.transaction = &transaction_;
   return request;
 }

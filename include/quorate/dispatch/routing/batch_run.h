@@ -161,8 +161,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Whether the request ran a script. If so, an error reply does not mean that the request was
   // refused, because a script can return any error.
   bool has_run_script(size_t i) const { return states_[i].has_run_script; }
-  // REQUIRES for these four: the batch has ended. replies() returns how many of its requests, from
-  // the first on, have a reply.
+  // REQUIRES, for ending() to is_uncertain(): the batch has ended. replies() returns how many of
+  // its requests, from the first on, have a reply.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
   size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }

@@ -29,7 +29,7 @@ set(QUORATE_LIBRARY_HEADERS
   <ranges> <set> <span> <string> <string_view> <variant> <vector>
   <boost/container/small_vector.hpp> <boost/container/static_vector.hpp>
   <boost/unordered/unordered_flat_map.hpp> <boost/unordered/unordered_flat_set.hpp> <quorate/runtime/log.h>)
-set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/engine/shard_engine.h>)
+set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/engine/shard_env.h>)
 
 # A module, or a directory of tests/, is one unity group. Each folder that is listed here is a group of its own, and
 # <folder>=<n> divides it into n groups. Keep a group small enough to compile within a minute.

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
-
 namespace quorate::redis {
 
 void AclLog::add(AclEvent event, uint64_t now_ms, uint64_t entries_max) {
@@ -26,19 +24,6 @@ void AclLog::add(AclEvent event, uint64_t now_ms, uint64_t entries_max) {
   }
   entries_.push_front(std::move(entry));
   while (entries_.size() > entries_max) entries_.pop_back();
-}
-
-void log_acl_event(ShardEngine& engine, AclEvent event) {
-  ++engine.statistics().acl_denials[event.reason];
-  const ShardHandle keeper = engine.engine(0);
-  const auto add = [](ShardEngine& there, AclEvent what) {
-    there.acl_log().add(std::move(what), there.loop().clock().wall_ms(),
-                        there.settings().acl_log_max);
-  };
-  if (keeper.is_own()) return add(engine, std::move(event));
-  keeper.post([add, event = std::move(event)](ShardEngine& there) mutable {
-    add(there, std::move(event));
-  });
 }
 
 }  // namespace quorate::redis

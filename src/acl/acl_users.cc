@@ -2,45 +2,12 @@
 
 #include <utility>
 
-#include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_text.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
-namespace {
-
-std::string_view reason_text(AclDenial::Reason reason) {
-  switch (reason) {
-    case AclDenial::Reason::database:
-      return "database";
-    case AclDenial::Reason::key:
-      return "key";
-    case AclDenial::Reason::channel:
-      return "channel";
-    case AclDenial::Reason::command:
-      break;
-  }
-  return "command";
-}
-
-void log_denial(ShardEngine& engine, const AclDenial& denial, const CommandSpec& spec, Args args,
-                AclEvent event) {
-  event.reason = reason_text(denial.reason);
-  event.object = denial.argument == 0 ? spec.full_name : args[denial.argument];
-  log_acl_event(engine, std::move(event));
-}
-
-std::string denial_text(const AclDenial& denial, const std::string& user, const CommandSpec& spec) {
-  if (denial.reason == AclDenial::Reason::database) return "No permissions to access database";
-  if (denial.reason == AclDenial::Reason::key) return "No permissions to access a key";
-  if (denial.reason == AclDenial::Reason::channel) return "No permissions to access a channel";
-  return "User " + user + " has no permissions to run the '" + std::string(spec.full_name) +
-         "' command";
-}
-
-}  // namespace
 
 bool AclUsers::take(std::shared_ptr<const cluster::SharedTexts> texts,
                     const std::string& password) {
@@ -104,32 +71,8 @@ void AclUsers::follow(ClientState& client, std::shared_ptr<const AclUser> user) 
   client.user = std::move(user);
 }
 
-SelectedDatabase database_for_acl(const ShardEngine& engine, uint16_t shown) {
-  return {shown, engine.settings().databases};
-}
-
-std::string denial_of(ShardEngine& engine, const ClientState& client, const Request& request) {
-  const CommandSpec& spec = *request.spec;
-  const SelectedDatabase db = database_for_acl(engine, engine.databases().shown(request.db));
-  const auto denial = client.user->denial(spec, request.args, db);
-  if (!denial) return std::string(client.user->sort_denial(spec, request.args, db));
-  log_denial(engine, *denial, spec, request.args,
-             {.context = client.transaction == nullptr ? "toplevel" : "multi",
-              .user = client.user->name(),
-              .client = engine.clients().describe(client.id)});
-  return "NOPERM " + denial_text(*denial, client.user->name(), spec);
-}
-
-std::string denial_in_script(ShardEngine& engine, uint64_t restricted_as, const CommandSpec& spec,
-                             Args args, uint16_t shown_db) {
-  if (restricted_as == 0) return {};
-  const SelectedDatabase db = database_for_acl(engine, shown_db);
-  const auto user = engine.users().find(restricted_as);
-  const auto denial = user == nullptr ? AclDenial{} : user->denial(spec, args, db);
-  if (!denial) return std::string(user->sort_denial(spec, args, db));
-  const std::string name = user == nullptr ? "" : user->name();
-  log_denial(engine, *denial, spec, args, {.context = "lua", .user = name, .client = {}});
-  return "ERR ACL failure in script: " + denial_text(*denial, name, spec);
+SelectedDatabase database_for_acl(const ShardEnv& env, uint16_t shown) {
+  return {shown, env.settings().databases};
 }
 
 }  // namespace quorate::redis

@@ -1,12 +1,12 @@
 #include "quorate/engine/availability.h"
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 void Availability::update_refusals() {
-  refuses_some_ = loading() || !killer_.empty() || engine_.role().refuses_some() ||
-                  is_obsolete_region_ || !engine_.settings().region.owners.empty() ||
+  refuses_some_ = loading() || !killer_.empty() || env_.role().refuses_some() ||
+                  is_obsolete_region_ || !env_.settings().region.owners.empty() ||
                   unsyncable_shards_ != 0;
 }
 
@@ -16,11 +16,11 @@ void Availability::count_unsyncable_shard(int change) {
 }
 
 bool Availability::hides_unsynced_data() const {
-  return unsyncable_shards_ != 0 && !engine_.clustered();
+  return unsyncable_shards_ != 0 && !env_.clustered();
 }
 
 void Availability::read_view() {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   yet_to_join_ = view.yet_to_join();
   fenced_ = view.load().has_value();
 }
@@ -53,10 +53,10 @@ void Availability::set_busy(std::string_view killer) {
 // A replica neither expires nor evicts keys, because its master decides that. Nor does a load.
 void Availability::update() {
   update_refusals();
-  const bool replica = engine_.role().is_replica();
-  engine_.store().removals().suspend(replica || (loader_ != 0 && !recovering_));
-  engine_.store().removals().hide_expired(replica);
-  engine_.store().settings().replicates_master = replica;
+  const bool replica = env_.role().is_replica();
+  env_.store().removals().suspend(replica || (loader_ != 0 && !recovering_));
+  env_.store().removals().hide_expired(replica);
+  env_.store().settings().replicates_master = replica;
 }
 
 }  // namespace quorate::redis

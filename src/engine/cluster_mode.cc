@@ -1,7 +1,7 @@
 #include "quorate/engine/cluster_mode.h"
 
 #include "quorate/cluster/shared_texts.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
@@ -17,10 +17,10 @@ const cluster::Setting& standalone_mark() {
   return kMark;
 }
 
-bool is_in_cluster_mode(ShardEngine& engine) {
-  if (engine.control().info().cluster_enabled) return true;
-  return engine.is_cluster() &&
-         engine.cluster().view().definitions().setting(standalone_mark().name) == nullptr;
+bool is_in_cluster_mode(ShardEnv& env) {
+  if (env.control().info().cluster_enabled) return true;
+  return env.is_cluster() &&
+         env.cluster().view().definitions().setting(standalone_mark().name) == nullptr;
 }
 
 }  // namespace quorate::redis

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "quorate/engine/own_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -28,14 +28,13 @@ runtime::Async<void> walk_and_report(KeyWalk walk, KeyWalk::Done done) {
 
 }  // namespace
 
-void KeyWalk::start(ShardEngine& engine, Range range, Visit visit, Done done) {
-  engine.coroutines().start(
-      walk_and_report(KeyWalk(engine, range, std::move(visit)), std::move(done)));
+void KeyWalk::start(ShardEnv& env, Range range, Visit visit, Done done) {
+  env.coroutines().start(walk_and_report(KeyWalk(env, range, std::move(visit)), std::move(done)));
 }
 
-KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit)
-    : engine_(engine),
-      store_(engine.store()),
+KeyWalk::KeyWalk(ShardEnv& env, Range range, Visit visit)
+    : env_(env),
+      store_(env.store()),
       range_(range),
       visit_(std::move(visit)),
       position_(range.from) {}
@@ -43,7 +42,7 @@ KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit)
 runtime::Async<runtime::Result<Position>> KeyWalk::run() {
   for (SliceEnd end = walk_slice(); end != SliceEnd::walk_ended; end = walk_slice()) {
     if (end == SliceEnd::budget_spent) {
-      co_await runtime::yield(engine_.loop());
+      co_await runtime::yield(env_.loop());
       continue;
     }
     Stretch stretch = begin_stretch();
@@ -145,8 +144,8 @@ runtime::Async<runtime::Status> KeyWalk::read_rows(Stretch& stretch) {
   const runtime::Channel<Rows> scanned;
   const uint16_t slot = slot_of(position_);
   for (uint64_t from_hash = hash_of(position_);;) {
-    store_.cold_reader().scan({slot, range_.db, from_hash}, wanted(), kRowBytesPerRead,
-                              engine_.loop(), scanned.sender());
+    store_.cold_reader().scan({slot, range_.db, from_hash}, wanted(), kRowBytesPerRead, env_.loop(),
+                              scanned.sender());
     const Rows rows = co_await scanned;
     runtime::Status status = add_rows(rows.first, stretch);
     if (!status || !rows.second) co_return status;

@@ -7,10 +7,10 @@
 
 namespace quorate::redis {
 
-void record_first_write(ShardEngine& engine) {
-  change_settings(engine, &cluster::written_setting, [&engine](const runtime::Status& status) {
+void record_first_write(ShardEnv& env) {
+  change_settings(env, &cluster::written_setting, [&env](const runtime::Status& status) {
     constexpr uint64_t kRetryUs = 1'000'000;
-    if (!status) engine.run_after(kRetryUs, [&engine] { record_first_write(engine); });
+    if (!status) env.run_after(kRetryUs, [&env] { record_first_write(env); });
   });
 }
 

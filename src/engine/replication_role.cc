@@ -5,7 +5,7 @@
 
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/promotion.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -25,7 +25,7 @@ size_t fewest_healthy_replicas(const cluster::ClusterView& view) {
 }  // namespace
 
 bool ReplicationRole::apply_view() {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   const bool was_replica = std::exchange(replica_, view.followed().has_value());
   is_peer_linked_ = view.followed() && view.followed()->linked && !view.alone();
   healthy_peers_ = std::max<size_t>(fewest_healthy_replicas(view), 1) - 1;
@@ -35,18 +35,16 @@ bool ReplicationRole::apply_view() {
   return demoted;
 }
 
-bool ReplicationRole::is_read_only() const {
-  return replica_ && engine_.settings().read_only_replica;
-}
+bool ReplicationRole::is_read_only() const { return replica_ && env_.settings().read_only_replica; }
 
 bool ReplicationRole::hides_stale_data() const {
-  if (!replica_ || engine_.settings().serves_stale_data) return false;
+  if (!replica_ || env_.settings().serves_stale_data) return false;
   return !MasterLinkStats{.link = own_link_}.is_link_up(is_peer_linked_);
 }
 
 // As in Redis, the minimum does not apply to a writable replica.
 bool ReplicationRole::lacks_replicas() const {
-  return !replica_ && healthy_peers_ + good_readers_ < engine_.settings().write_replicas_min;
+  return !replica_ && healthy_peers_ + good_readers_ < env_.settings().write_replicas_min;
 }
 
 std::string_view ReplicationRole::refusal_of(const CommandSpec& spec) const {
@@ -59,8 +57,8 @@ std::string_view ReplicationRole::refusal_of(const CommandSpec& spec) const {
 }
 
 void ReplicationRole::share_link_state() {
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    engine_.engine(shard).post([link = master_link().link](ShardEngine& there) {
+  for (unsigned shard = 0; shard < env_.shards(); ++shard) {
+    env_.handle(shard).post([link = master_link().link](ShardEnv& there) {
       there.role().own_link_ = link;
       there.availability().update_refusals();
     });
@@ -68,8 +66,8 @@ void ReplicationRole::share_link_state() {
 }
 
 void ReplicationRole::share_good_readers(size_t count) {
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    engine_.engine(shard).post([count](ShardEngine& there) {
+  for (unsigned shard = 0; shard < env_.shards(); ++shard) {
+    env_.handle(shard).post([count](ShardEnv& there) {
       there.role().good_readers_ = count;
       there.availability().update_refusals();
     });
@@ -77,15 +75,15 @@ void ReplicationRole::share_good_readers(size_t count) {
 }
 
 void ReplicationRole::check_promotion() {
-  const bool promoted = engine_.cluster().view().promotion() == cluster::Promotion::unwritten;
-  if (promoted && written_) record_first_write(engine_);
+  const bool promoted = env_.cluster().view().promotion() == cluster::Promotion::unwritten;
+  if (promoted && written_) record_first_write(env_);
   observes_requests_ = replica_ || (promoted && !written_);
 }
 
 void ReplicationRole::observe(const Request& request) {
   const bool writes = request.spec->has(command_flag::kWrite);
   // For the master's commands an expired key still exists, even for those that only read it.
-  if (replica_) engine_.store().removals().hide_expired(!writes && !request.may_exceed_memory);
+  if (replica_) env_.store().removals().hide_expired(!writes && !request.may_exceed_memory);
   // A client's write may arrive from a node that has learned of the promotion before this one.
   const bool replicated =
       replica_ ? request.may_exceed_memory

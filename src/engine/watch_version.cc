@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/storage/store/removal/cache_budget.h"
 
 namespace quorate::redis {
@@ -13,25 +13,25 @@ namespace {
 
 // This node remembers no removal from before its start. But a recent one still has its tombstone,
 // which only a cache purges sooner than after 10 s.
-bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
+bool may_be_forgotten_in_restart(ShardEnv& env, uint64_t watched_ms) {
   constexpr uint64_t kRecentMs = 6000;  // The clocks of two leaders may differ.
-  storage::ShardStore& store = engine.store();
-  return engine.control().info().started_ms > watched_ms &&
+  storage::ShardStore& store = env.store();
+  return env.control().info().started_ms > watched_ms &&
          (storage::any_pool_evicts(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
 }
 
 }  // namespace
 
 // This node may miss a key that comes and goes between two of its terms.
-WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
-  coordinator::KeySpace& space = engine.scheduler().keys();
+WatchVersion WatchVersion::of(ShardEnv& env, const object::Key& key) {
+  coordinator::KeySpace& space = env.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
-  if (ref.exists) return {engine.commands().types().of(ref).watch_version(space, ref)};
-  storage::StoreCore& core = engine.store().core();
+  if (ref.exists) return {env.commands().types().of(ref).watch_version(space, ref)};
+  storage::StoreCore& core = env.store().core();
   uint64_t ticket = core.absent_keys().ticket_of(key);
   WatchVersion version;
-  if (engine.clustered()) {
-    const auto term = engine.shard_cluster()->terms().term_of(key.slot);
+  if (env.clustered()) {
+    const auto term = env.shard_cluster()->terms().term_of(key.slot);
     ticket += space.actors().digest({core.shape().actor, term ? term->round : 0});
     version.moment = {core.hlc().next(core.now_ms()),
                       core.absent_keys().clock_of(core.shape().actor)};
@@ -41,13 +41,13 @@ WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
 }
 
 // An expired key may still be stored, and then no removal shows that it has existed.
-bool WatchVersion::holds(ShardEngine& engine, const object::Key& key) const {
-  const WatchVersion now = of(engine, key);
+bool WatchVersion::holds(ShardEnv& env, const object::Key& key) const {
+  const WatchVersion now = of(env, key);
   if (matches(now)) return true;
   if (!moment || !now.moment) return false;
-  if (may_be_forgotten_in_restart(engine, object::hlc_ms(moment->time))) return false;
-  const storage::AbsentKeys& absent = engine.store().core().absent_keys();
-  const storage::Entry* const entry = engine.store().find(key);
+  if (may_be_forgotten_in_restart(env, object::hlc_ms(moment->time))) return false;
+  const storage::AbsentKeys& absent = env.store().core().absent_keys();
+  const storage::Entry* const entry = env.store().find(key);
   return !absent.may_be_removed_since(key, *moment) &&
          (entry == nullptr || !absent.may_follow(entry->dot().actor, entry->hlc(), *moment));
 }

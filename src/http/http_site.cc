@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/commands/admin/info.h"
@@ -181,11 +182,11 @@ std::expected<Site::User, HttpResponse> Site::authenticate(const runtime::Stream
   const auto& [name, password] = *request.credentials;
   User user = name.empty() ? default_user : engine_.users().find(name);
   if (user != nullptr && user->accepts(password)) return user;
-  log_acl_event(engine_, {.reason = "auth",
-                          .context = "toplevel",
-                          .object = "HTTP",
-                          .user = name.empty() ? default_user->name() : name,
-                          .client = "addr=" + stream.peer_address()});
+  engine_.access().report({.reason = "auth",
+                           .context = "toplevel",
+                           .object = "HTTP",
+                           .user = name.empty() ? default_user->name() : name,
+                           .client = "addr=" + stream.peer_address()});
   return refuse(401, "The user or the password is wrong.\n");
 }
 

@@ -5,7 +5,7 @@
 #include <atomic>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -84,8 +84,8 @@ void LatencyEvent::add(const Spike& spike) {
 void CommandTimes::took(const Request& request, const ClientState* client, uint64_t us,
                         unsigned weight, size_t reply_bytes) {
   const CommandSpec& spec = *request.spec;
-  const EngineSettings& settings = engine_.settings();
-  engine_.statistics().took_us[spec.id] += us * weight;
+  const EngineSettings& settings = env_.settings();
+  env_.statistics().took_us[spec.id] += us * weight;
   if (settings.latency_tracking) latencies_[spec.id].record(us, weight);
   const bool by_script = client == &script_client_;
   if (hot_keys_.active()) [[unlikely]]
@@ -94,7 +94,7 @@ void CommandTimes::took(const Request& request, const ClientState* client, uint6
   note(spec.has(command_flag::kFast) ? "fast-command" : "command", us);
   if (settings.slow_command_us >= 0 && us >= static_cast<uint64_t>(settings.slow_command_us)) {
     keep(CommandLog::slow, request, client, us);
-    EngineStatistics& statistics = engine_.statistics();
+    EngineStatistics& statistics = env_.statistics();
     ++statistics.slow_commands;
     statistics.slow_commands_us += us;
     statistics.slowest_command_us = std::max(statistics.slowest_command_us, us);
@@ -107,24 +107,24 @@ void CommandTimes::keep(CommandLog log, const Request& request, const ClientStat
   std::deque<LoggedCommand>& logged = this->log(log);
   LoggedCommand& command = logged.emplace_front();
   command.id = next_id++;
-  command.ended_s = engine_.loop().clock().wall_ms() / 1000;
+  command.ended_s = env_.loop().clock().wall_ms() / 1000;
   command.amount = amount;
-  command.args = shown_args(*request.spec, request.args, engine_.settings());
+  command.args = shown_args(*request.spec, request.args, env_.settings());
   if (client != nullptr) {
     command.client_address = client->peer_address;
     command.client_name = client->name;
   }
-  if (logged.size() > logged_max(engine_.settings(), log)) logged.pop_back();
+  if (logged.size() > logged_max(env_.settings(), log)) logged.pop_back();
 }
 
 void CommandTimes::note(std::string_view event, uint64_t us) {
-  const uint64_t threshold_ms = engine_.settings().latency_threshold_ms;
+  const uint64_t threshold_ms = env_.settings().latency_threshold_ms;
   if (threshold_ms == 0 || us < threshold_ms * 1000) return;
-  events_[std::string(event)].add({engine_.loop().clock().wall_ms() / 1000, us / 1000});
+  events_[std::string(event)].add({env_.loop().clock().wall_ms() / 1000, us / 1000});
 }
 
 void CommandTimes::update_sampling() {
-  const int64_t slow_us = engine_.settings().slow_command_us;
+  const int64_t slow_us = env_.settings().slow_command_us;
   times_all_ = hot_keys_.active() || (slow_us >= 0 && slow_us < kSampledUs);
 }
 

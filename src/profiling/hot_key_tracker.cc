@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/runtime/assert.h"
@@ -146,18 +146,18 @@ void HotKeyTracker::start(const HotKeyOptions& options) {
   report_.options = options;
   report_.active = true;
   selects_all_slots_ = options.slots.empty();
-  started_us_ = engine_.loop().clock().monotonic_us();
+  started_us_ = env_.loop().clock().monotonic_us();
   started_cpu_ = runtime::process_cpu();
   if (options.duration_s != 0) {
-    deadline_ = engine_.loop().start_timer(options.duration_s * 1'000'000, 0, [this] { stop(); });
+    deadline_ = env_.loop().start_timer(options.duration_s * 1'000'000, 0, [this] { stop(); });
   }
-  engine_.times().update_sampling();
+  toggled_();
 }
 
 void HotKeyTracker::stop() {
   read_clocks();
   report_.active = false;
-  engine_.times().update_sampling();
+  toggled_();
 }
 
 void HotKeyTracker::reset() {
@@ -181,7 +181,7 @@ void HotKeyTracker::record(const Request& request, uint64_t us, size_t reply_byt
   };
   const bool selected = std::ranges::any_of(named, is_selected);
   const bool sampled =
-      selected && (options.sample_ratio == 1 || engine_.random().below(options.sample_ratio) == 0);
+      selected && (options.sample_ratio == 1 || env_.random().below(options.sample_ratio) == 0);
   const std::array<uint64_t, HotKeyOptions::kMetrics> costs{
       us, by_script ? 0 : resp_request_bytes(request.args) + reply_bytes};
   for (size_t i = 0; i < costs.size(); ++i) {
@@ -194,7 +194,7 @@ void HotKeyTracker::record(const Request& request, uint64_t us, size_t reply_byt
     // The remainder goes to random keys. Otherwise an MGET that takes less than a microsecond for
     // each key would count for none of them.
     const size_t keys = named.size();
-    uint64_t carry = keys > 1 ? engine_.random().below(keys) : 0;
+    uint64_t carry = keys > 1 ? env_.random().below(keys) : 0;
     for (const object::Key& key : named) {
       carry += costs[i];
       if (is_selected(key)) metric.keys.add(key.name, carry / keys);
@@ -210,8 +210,8 @@ const HotKeyReport& HotKeyTracker::report() {
 
 void HotKeyTracker::read_clocks() {
   if (!active()) return;
-  report_.duration_ms = (engine_.loop().clock().monotonic_us() - started_us_) / 1000;
-  if (engine_.shard() != 0) return;  // The CPU times are those of the whole process.
+  report_.duration_ms = (env_.loop().clock().monotonic_us() - started_us_) / 1000;
+  if (env_.shard() != 0) return;  // The CPU times are those of the whole process.
   const runtime::ProcessCpu cpu = runtime::process_cpu();
   report_.user_cpu_ms = static_cast<uint64_t>((cpu.user_s - started_cpu_.user_s) * 1000);
   report_.system_cpu_ms = static_cast<uint64_t>((cpu.system_s - started_cpu_.system_s) * 1000);

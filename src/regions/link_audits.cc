@@ -62,8 +62,7 @@ void LinkAudits::audit_behind() {
     audited(slot).number = number;
     clocks.push_back({slot, context_.store().clocks().clock(slot)});
   }
-  if (clocks.size() == kAuditedSlotsPerTurn)
-    context_.engine().loop().post([this] { audit_behind(); });
+  if (clocks.size() == kAuditedSlotsPerTurn) context_.env().loop().post([this] { audit_behind(); });
   for (auto& audit : divide_by_endpoint(std::move(clocks), *outbox_.routes())) {
     send(std::move(audit), number);
   }

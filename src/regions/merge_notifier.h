@@ -5,13 +5,15 @@
 
 #include <string_view>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
+class KeyEvents;
+
 class MergeNotifier {
  public:
-  explicit MergeNotifier(ShardEngine& engine) : engine_(engine) {}
+  MergeNotifier(DispatchEnv& env, KeyEvents& key_events) : env_(env), key_events_(key_events) {}
 
   // Call these just before and after a change is merged. The second is left out for a duplicate.
   void before(const object::Change& change, const object::Key& key);
@@ -36,7 +38,8 @@ class MergeNotifier {
   KeyState state_of(const coordinator::KeyRef& ref) const;
   void publish_events(const object::Change& change, const object::Key& key);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  KeyEvents& key_events_;
   KeyState before_;
   Turn turn_;
 };

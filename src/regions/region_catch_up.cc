@@ -168,7 +168,7 @@ void RegionCatchUp::update_replicas() {
     std::string body;
     slots.encode(body);
     const object::NodeId node = view.member(place).id;
-    router_.call({node, context_.engine().shard()}, LinkService::pull, body,
+    router_.call({node, context_.env().shard()}, LinkService::pull, body,
                  [this, node](const LinkResponse& response) {
                    if (response || context_.view().find(node) == cluster::ClusterView::kNobody)
                      return;

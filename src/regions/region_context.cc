@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {
@@ -25,13 +26,13 @@ uint64_t digest_of_texts(const cluster::SharedTexts& texts) {
 
 const std::shared_ptr<const RegionRoutes>& RegionContext::routes() {
   if (std::exchange(routes_version_, view().version()) != view().version()) {
-    routes_ = RegionRoutes::of(view(), engine_.shards());
+    routes_ = RegionRoutes::of(view(), env_.shards());
   }
   return routes_;
 }
 
 runtime::Result<RegionDescription> RegionContext::describe() {
-  const cluster::RegionSettings& settings = engine_.settings().region;
+  const cluster::RegionSettings& settings = env_.settings().region;
   if (view().yet_to_join() || view().self() == cluster::ClusterView::kNobody ||
       routes() == nullptr) {
     return runtime::fail("the node has not joined its cluster");
@@ -51,7 +52,7 @@ runtime::Result<RegionDescription> RegionContext::describe() {
   return RegionDescription{
       .configured_name = settings.name.empty() ? identity().name : settings.name,
       .state = view().regions(),
-      .databases = engine_.settings().databases,
+      .databases = env_.settings().databases,
       .database_map = view().databases().setting({}).value,
       .evicts = limits.eviction.policy != storage::EvictionPolicy::noeviction &&
                 (limits.memory_bytes_max != 0 || limits.disk_bytes_max != 0),
@@ -62,13 +63,13 @@ runtime::Result<RegionDescription> RegionContext::describe() {
       .data_format = view().data_format(),
       .users_digest = digest_of_texts(*view().users()),
       .indexes_digest = digest_of_texts(*view().search_indexes()),
-      .colocation = engine_.placement().state()};
+      .colocation = env_.placement().state()};
 }
 
 LinkRequest RegionContext::request(LinkService service, std::string_view body) const {
-  const std::string& name = engine_.settings().region.name;
+  const std::string& name = env_.settings().region.name;
   return {service, name.empty() ? identity().name : name, *actors().actor(store().shape().actor),
-          engine_.shard(), body};
+          env_.shard(), body};
 }
 
 void RegionContext::after_commit(runtime::Task task) {
@@ -91,7 +92,7 @@ void RegionContext::end_turn() {
         }
       }
     }
-    if (first.position > engine_.scheduler().releasable_position()) return;
+    if (first.position > env_.scheduler().releasable_position()) return;
     runtime::Task task = std::move(first.task);
     delayed_.pop_front();
     task();

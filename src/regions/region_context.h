@@ -10,8 +10,9 @@
 #include <vector>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/regions/link_connector.h"
+#include "quorate/regions/shard_regions.h"
 
 #include "regions/region_description.h"
 
@@ -19,16 +20,20 @@ namespace quorate::redis {
 
 class RegionContext {
  public:
-  RegionContext(ShardEngine& engine, LinkConnector connector)
-      : engine_(engine), cluster_(*engine.shard_cluster()), connector_(std::move(connector)) {}
+  RegionContext(DispatchEnv& env, const ShardRegions::Parts& parts, LinkConnector connector)
+      : env_(env),
+        parts_(parts),
+        cluster_(*env.shard_cluster()),
+        connector_(std::move(connector)) {}
 
-  ShardEngine& engine() const { return engine_; }
+  DispatchEnv& env() const { return env_; }
+  const ShardRegions::Parts& parts() const { return parts_; }
   coordinator::ShardCluster& shard_cluster() const { return cluster_; }
-  storage::ShardStore& store() const { return engine_.store(); }
+  storage::ShardStore& store() const { return env_.store(); }
   const object::ActorTable& actors() const { return store().core().actors(); }
   const LinkConnector& connector() const { return connector_; }
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
-  uint64_t wall_ms() const { return engine_.loop().clock().wall_ms(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
+  uint64_t wall_ms() const { return env_.loop().clock().wall_ms(); }
 
   bool has_view() const { return cluster_.view() != nullptr; }
   const cluster::ClusterView& view() const { return *cluster_.view(); }
@@ -58,7 +63,8 @@ class RegionContext {
     runtime::Task task;
   };
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const ShardRegions::Parts parts_;
   coordinator::ShardCluster& cluster_;
   const LinkConnector connector_;
   std::shared_ptr<const RegionRoutes> routes_;

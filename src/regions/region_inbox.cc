@@ -4,6 +4,7 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/session_table.h"
 
 namespace quorate::redis {
@@ -17,8 +18,8 @@ constexpr uint64_t kInboxTurnUs = 250;  // After this, the clients get a turn.
 RegionInbox::RegionInbox(RegionContext& context)
     : context_(context),
       replicator_(context.shard_cluster().replicator()),
-      notifier_(context.engine()),
-      intake_(context.engine().scheduler(), replicator_.directory(),
+      notifier_(context.env(), context.parts().key_events),
+      intake_(context.env().scheduler(), replicator_.directory(),
               [this](const object::Change& change, uint64_t hash, const auto&, bool is_new) {
                 if (is_new) applied(change, hash);
               }) {
@@ -53,15 +54,15 @@ void RegionInbox::receive_changes(std::string_view batch, LinkDone done) {
 }
 
 void RegionInbox::receive_messages(std::string_view messages, LinkDone done) {
-  auto publish = [&engine = context_.engine(), messages = std::string(messages),
+  auto publish = [&env = context_.env(), messages = std::string(messages),
                   done = std::move(done)]() mutable {
     object::ByteReader in(messages);
     while (in.remaining() != 0) {
       const PubsubMessage message = wire::read<PubsubMessage>(in);
       if (!in.ok()) break;
-      engine.effects().publish_in_region(message);
+      env.effects().publish_in_region(message);
     }
-    engine.subscriptions().deliver();
+    env.subscriptions().deliver();
     done(in.ok() ? LinkResponse() : malformed_link_message());
   };
   after_earlier(std::move(publish), messages.size());
@@ -69,8 +70,9 @@ void RegionInbox::receive_messages(std::string_view messages, LinkDone done) {
 
 void RegionInbox::after_earlier(runtime::Task task, size_t bytes) {
   add({std::nullopt, bytes, [this, task = std::move(task)](Applied) mutable {
-         context_.after_commit([&loop = context_.engine().loop(),
-                                task = std::move(task)]() mutable { loop.post(std::move(task)); });
+         context_.after_commit([&loop = context_.env().loop(), task = std::move(task)]() mutable {
+           loop.post(std::move(task));
+         });
        }});
 }
 
@@ -87,8 +89,7 @@ void RegionInbox::intern(std::vector<object::Actor> actors, Interned done) {
 void RegionInbox::apply(const object::NodeId& /*from*/, std::string_view batch,
                         std::move_only_function<void(Applied)> done) {
   add({std::string(batch), batch.size(), [this, done = std::move(done)](Applied result) mutable {
-         context_.engine().loop().post(
-             [result, done = std::move(done)]() mutable { done(result); });
+         context_.env().loop().post([result, done = std::move(done)]() mutable { done(result); });
        }});
 }
 
@@ -102,7 +103,7 @@ void RegionInbox::add(Item item) {
 
 bool RegionInbox::must_wait() const {
   if (!context_.store().write_refusal().empty()) return false;  // The changes are refused instead.
-  return context_.engine().sessions().pause().applies_to(true) ||
+  return context_.parts().sessions.pause().applies_to(true) ||
          !replicator_.send_window_open(last_slot_);
 }
 
@@ -114,12 +115,12 @@ void RegionInbox::end_turn() {
 void RegionInbox::begin_later() {
   if (is_posted_ || must_wait()) return;
   is_posted_ = true;
-  context_.engine().loop().post([this] { begin_items(); });
+  context_.env().loop().post([this] { begin_items(); });
 }
 
 void RegionInbox::begin_items() {
   is_posted_ = false;
-  const runtime::Loop& loop = context_.engine().loop();
+  const runtime::Loop& loop = context_.env().loop();
   // The inbox gets at least as much of a turn as the clients have had.
   const uint64_t until_us = 2 * loop.turn_us() + kInboxTurnUs;
   while (begun_ < items_.size() && !must_wait()) {

@@ -28,20 +28,20 @@ LinkFault difference_between(const RegionDescription& own, const RegionDescripti
 RegionLink::RegionLink(RegionContext& context, std::string region)
     : context_(context),
       region_(std::move(region)),
-      slots_(context.engine().loop().clock()),
+      slots_(context.env().loop().clock()),
       outbox_(context, slots_, std::bind_front(&RegionLink::call, this)),
       audits_(context, slots_, outbox_, std::bind_front(&RegionLink::call, this)),
-      connection_(context.engine().loop(), std::bind_front(&RegionLink::on_lost, this)) {}
+      connection_(context.env().loop(), std::bind_front(&RegionLink::on_lost, this)) {}
 
 void RegionLink::update() {
-  const auto& links = context_.engine().settings().region.links;
+  const auto& links = context_.env().settings().region.links;
   const auto configured = links.find(region_);
   auto urls = configured == links.end() ? std::vector<std::string>() : configured->second;
   if (urls != urls_) {
     urls_ = std::move(urls);
     connection_.close("region-link has changed");
     // The shards spread their connections over the URLs.
-    attempts_ = context_.engine().random().below(cluster::RegionSettings::kUrlsPerLinkMax);
+    attempts_ = context_.env().random().below(cluster::RegionSettings::kUrlsPerLinkMax);
     next_connect_us_ = 0;
   }
   follow_own_routes();
@@ -72,7 +72,7 @@ void RegionLink::tick() {
   outbox_.check_waiters();
   if (now_us >= next_heartbeat_us_) send_heartbeats();
   if (slots_.behind_count() == 0) refusal_.clear();
-  if (context_.engine().shard() == 0) log_change();
+  if (context_.env().shard() == 0) log_change();
 }
 
 // ---- the connection

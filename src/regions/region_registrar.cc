@@ -16,9 +16,9 @@ constexpr uint64_t kLinkRoundUs = 60'000'000;
 }  // namespace
 
 bool RegionRegistrar::is_in_charge() const {
-  const cluster::RegionSettings& settings = context_.engine().settings().region;
+  const cluster::RegionSettings& settings = context_.env().settings().region;
   return context_.is_settled(0) && !settings.name.empty() && !settings.links.empty() &&
-         !context_.engine().availability().loading_locally() && !context_.view().followed();
+         !context_.env().availability().loading_locally() && !context_.view().followed();
 }
 
 void RegionRegistrar::tick() {
@@ -36,7 +36,7 @@ void RegionRegistrar::tick() {
   // A store may be renamed until it has been linked. It could be a clone, so it gets a new data
   // set.
   if (context_.identity().stage == RegionStage::complete) {
-    const bool is_renamed = context_.identity().name != context_.engine().settings().region.name;
+    const bool is_renamed = context_.identity().name != context_.env().settings().region.name;
     if (is_renamed && context_.view().regions().others.empty()) found_data_set();
     return;
   }
@@ -49,7 +49,7 @@ void RegionRegistrar::tick() {
 }
 
 void RegionRegistrar::advance(const RegionStats& stats, bool complete) {
-  const std::string& name = context_.engine().settings().region.name;
+  const std::string& name = context_.env().settings().region.name;
   cluster::RegionIdentity identity = context_.identity();
   if (identity.stage == RegionStage::copying) {
     identity.stage = RegionStage::complete;
@@ -72,8 +72,8 @@ void RegionRegistrar::advance(const RegionStats& stats, bool complete) {
 }
 
 void RegionRegistrar::found_data_set() {
-  store({RegionStage::complete, context_.engine().settings().region.name,
-         context_.engine().random().next() | 1, 1});
+  store({RegionStage::complete, context_.env().settings().region.name,
+         context_.env().random().next() | 1, 1});
 }
 
 void RegionRegistrar::join_data_set(const RegionDescription& other) {
@@ -131,11 +131,10 @@ void RegionRegistrar::store(SettingsChange change) {
     const bool is_same = cluster::RegionState::of(members).identity.setting({}).value == known;
     return is_same ? change(members) : std::vector<cluster::Setting>();
   };
-  change_settings(
-      context_.engine(), std::move(if_unchanged), [this](const runtime::Status& status) {
-        if (!status) spdlog::warn("The region's state cannot be saved: {}", status.error().message);
-        context_.engine().run_after(status ? 0 : kRetryUs, [this] { is_busy_ = false; });
-      });
+  change_settings(context_.env(), std::move(if_unchanged), [this](const runtime::Status& status) {
+    if (!status) spdlog::warn("The region's state cannot be saved: {}", status.error().message);
+    context_.env().run_after(status ? 0 : kRetryUs, [this] { is_busy_ = false; });
+  });
 }
 
 }  // namespace quorate::redis

@@ -24,10 +24,10 @@ RegionRouter::RegionRouter(RegionContext& context, Serve serve)
 
 void RegionRouter::forward(const LinkEndpoint& target, std::string_view request, LinkDone done) {
   constexpr uint64_t kForwardUs = 150'000'000;  // longer than any service takes
-  if (!context_.has_view() || target.shard >= context_.engine().shards()) {
+  if (!context_.has_view() || target.shard >= context_.env().shards()) {
     return done(runtime::fail("the coordinator does not exist"));
   }
-  if (target.shard != context_.engine().shard()) {
+  if (target.shard != context_.env().shard()) {
     return forward_to_shard(target, std::string(request), std::move(done));
   }
   if (target.node == context_.view().self_id()) return serve_(request, std::move(done));
@@ -45,8 +45,7 @@ void RegionRouter::forward(const LinkEndpoint& target, std::string_view request,
 
 void RegionRouter::forward_to_shard(const LinkEndpoint& target, std::string request,
                                     LinkDone done) {
-  const ShardHandle shard = context_.engine().engine(static_cast<unsigned>(target.shard));
-  auto back = [&loop = context_.engine().loop(),
+  auto back = [&loop = context_.env().loop(),
                done = std::move(done)](const LinkResponse& response) mutable {
     std::string bytes;
     encode_link_response(response, bytes);
@@ -54,9 +53,10 @@ void RegionRouter::forward_to_shard(const LinkEndpoint& target, std::string requ
       done(decode_link_response(bytes));
     });
   };
-  shard.post(
-      [target, request = std::move(request), back = std::move(back)](ShardEngine& other) mutable {
-        other.regions()->router().forward(target, request, std::move(back));
+  context_.parts().all.post(
+      static_cast<unsigned>(target.shard),
+      [target, request = std::move(request), back = std::move(back)](ShardRegions& other) mutable {
+        other.router().forward(target, request, std::move(back));
       });
 }
 
@@ -68,7 +68,7 @@ void RegionRouter::call(const LinkEndpoint& target, LinkService service, std::st
 void RegionRouter::gather_stats(Gathered done) {
   const runtime::Join<std::optional<RegionStats>> calls;
   for (const auto& member : context_.view().members()) {
-    for (uint64_t shard = 0; shard < context_.engine().shards(); ++shard) {
+    for (uint64_t shard = 0; shard < context_.env().shards(); ++shard) {
       call({member.id, shard}, LinkService::stats, {},
            [add = calls.expect()](const LinkResponse& response) {
              add(response ? wire::decode<RegionStats>(*response) : std::nullopt);

@@ -32,11 +32,11 @@ void RegionWait::start(ClientState& client, uint64_t timeout_ms) {
     if (const auto self = wait.lock()) self->finish(as_error);
   };
   if (timeout_ms != 0) {
-    deadline_ = context_.engine().loop().start_timer(std::min(timeout_ms, kTimeoutMsMax) * 1000, 0,
-                                                     [this] { shared_from_this()->finish(false); });
+    deadline_ = context_.env().loop().start_timer(std::min(timeout_ms, kTimeoutMsMax) * 1000, 0,
+                                                  [this] { shared_from_this()->finish(false); });
   }
   // A lone node does not record the writes that it passes to its other shards.
-  const bool is_unknown = client.written.everywhere() || !context_.engine().clustered();
+  const bool is_unknown = client.written.everywhere() || !context_.env().clustered();
   object::SlotSet slots = is_unknown ? object::SlotSet::all() : object::SlotSet();
   for (WrittenSlots::Place& place : client.written.places()) slots.add(place.slots());
   for (const auto& [region, record] : context_.view().regions().others) {
@@ -57,7 +57,7 @@ void RegionWait::await_handoff(const object::SlotSet& slots) {
   if (done_ == nullptr) return;
   router_.gather_stats([self = shared_from_this(), slots](const RegionStats& stats, bool complete) {
     if (complete && !stats.keeps_hints) return self->send_all(slots);
-    self->context_.engine().run_after(kRegionWaitUsMin, [self, slots] {
+    self->context_.env().run_after(kRegionWaitUsMin, [self, slots] {
       self->check();
       self->await_handoff(slots);
     });
@@ -85,7 +85,7 @@ void RegionWait::send(const std::string& region, const object::SlotSet& slots,
           missing -= part.size();
           if (missing != 0) return;
           ++self->confirmed_;
-          self->context_.engine().loop().post([self] { self->check(); });
+          self->context_.env().loop().post([self] { self->check(); });
         });
   }
 }
@@ -93,30 +93,29 @@ void RegionWait::send(const std::string& region, const object::SlotSet& slots,
 void RegionWait::retry(const std::string& region, const object::SlotSet& slots,
                        uint64_t timeout_us) {
   if (done_ == nullptr) return;
-  context_.engine().run_after(
-      kRegionWaitRetryUs, [self = shared_from_this(), region, slots, timeout_us] {
-        self->check();
-        if (self->done_ == nullptr) return;
-        self->send(region, slots, std::min(2 * timeout_us, kRegionWaitUsMax));
-      });
+  context_.env().run_after(kRegionWaitRetryUs,
+                           [self = shared_from_this(), region, slots, timeout_us] {
+                             self->check();
+                             if (self->done_ == nullptr) return;
+                             self->send(region, slots, std::min(2 * timeout_us, kRegionWaitUsMax));
+                           });
 }
 
 // Keeps a wait for more regions than there are alive, until its timeout or the client's end.
 void RegionWait::watch_client() {
   check();
   if (done_ == nullptr) return;
-  context_.engine().run_after(kRegionWaitUsMin,
-                              [self = shared_from_this()] { self->watch_client(); });
+  context_.env().run_after(kRegionWaitUsMin, [self = shared_from_this()] { self->watch_client(); });
 }
 
 void RegionWait::check() {
-  if (confirmed_ >= wanted_ || !context_.engine().sessions().contains(client_id_)) finish(false);
+  if (confirmed_ >= wanted_ || !context_.parts().sessions.contains(client_id_)) finish(false);
 }
 
 void RegionWait::finish(bool as_error) {
   const auto timer = std::move(deadline_);
   ShardRegions::Waited done = std::exchange(done_, nullptr);
-  const auto session = context_.engine().sessions().find(client_id_);
+  const auto session = context_.parts().sessions.find(client_id_);
   if (done == nullptr || session == nullptr) return;
   session->client().unblock = nullptr;
   if (confirmed_ < wanted_) session->waited_in_vain();

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/session/session_table.h"
 
@@ -14,22 +15,22 @@
 
 namespace quorate::redis {
 
-ShardRegions::ShardRegions(ShardEngine& engine, LinkConnector connector)
-    : engine_(engine),
-      started_with_links_(!engine.settings().region.links.empty()),
-      context_(std::make_unique<RegionContext>(engine, std::move(connector))),
+ShardRegions::ShardRegions(DispatchEnv& env, const Parts& parts, LinkConnector connector)
+    : env_(env),
+      started_with_links_(!env.settings().region.links.empty()),
+      context_(std::make_unique<RegionContext>(env, parts, std::move(connector))),
       router_(
           std::make_unique<RegionRouter>(*context_, std::bind_front(&ShardRegions::serve, this))),
       inbox_(std::make_unique<RegionInbox>(*context_)),
       catch_up_(std::make_unique<RegionCatchUp>(*context_, *inbox_, *router_)),
       registrar_(std::make_unique<RegionRegistrar>(*context_, *router_, links_)) {
   QUORATE_ASSERT(!context_->has_view());
-  engine.shard_cluster()->set_regions(*this);
+  env.shard_cluster()->set_regions(*this);
 }
 
 ShardRegions::~ShardRegions() {
-  engine_.store().unsubscribe(storage::StoreEvent::local_change, *this);
-  engine_.store().removals().set_horizon(nullptr);
+  env_.store().unsubscribe(storage::StoreEvent::local_change, *this);
+  env_.store().removals().set_horizon(nullptr);
 }
 
 // ---- views and settings
@@ -49,23 +50,23 @@ void ShardRegions::add_link(const std::string& region) {
   constexpr uint64_t kTickUs = 100'000;
   if (find_link(region) == nullptr)
     links_.push_back(std::make_unique<RegionLink>(*context_, region));
-  if (timer_ == nullptr) timer_ = engine_.loop().start_timer(0, kTickUs, [this] { tick(); });
+  if (timer_ == nullptr) timer_ = env_.loop().start_timer(0, kTickUs, [this] { tick(); });
 }
 
 void ShardRegions::update_links() {
   const cluster::RegionState& state = context_->view().regions();
-  for (const auto& [region, urls] : engine_.settings().region.links) add_link(region);
+  for (const auto& [region, urls] : env_.settings().region.links) add_link(region);
   for (const auto& [region, record] : state.others) {
     if (!record.forgotten) add_link(region);
   }
-  engine_.availability().set_awaits_copy(awaits_copy());
+  env_.availability().set_awaits_copy(awaits_copy());
   if (links_.empty()) return;
   linked_.clear();
   for (const auto& link : links_) {
     link->update();
     if (state.is_linked_to(link->region())) linked_.push_back(link.get());
   }
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   if (linked_.empty()) {
     store.unsubscribe(storage::StoreEvent::local_change, *this);
     store.removals().set_horizon(nullptr);
@@ -80,10 +81,10 @@ bool ShardRegions::awaits_copy() const {
   using Stage = cluster::RegionIdentity::Stage;
   const Stage stage = context_->identity().stage;
   if (stage >= Stage::copying) return stage == Stage::copying;
-  if (engine_.settings().region.links.empty() || context_->view().followed()) return false;
+  if (env_.settings().region.links.empty() || context_->view().followed()) return false;
   return stage == Stage::empty ||
-         (started_with_links_ && engine_.control().info().recovered_keys == 0 &&
-          !engine_.store().was_written());
+         (started_with_links_ && env_.control().info().recovered_keys == 0 &&
+          !env_.store().was_written());
 }
 
 // ---- turns
@@ -91,10 +92,10 @@ bool ShardRegions::awaits_copy() const {
 void ShardRegions::tick() {
   for (const auto& link : links_) link->tick();
   // A node that has just returned may not know its region's latest rounds yet.
-  engine_.availability().set_obsolete_region(
+  env_.availability().set_obsolete_region(
       context_->view().self_is_alive() &&
       std::ranges::any_of(linked_, &RegionLink::is_own_region_obsolete));
-  engine_.store().removals().forbid_eviction(
+  env_.store().removals().forbid_eviction(
       std::ranges::any_of(linked_, &RegionLink::keeps_all_keys));
   catch_up_->tick();
   registrar_->tick();
@@ -106,7 +107,7 @@ void ShardRegions::end_turn_of_links() {
   context_->end_turn();
   inbox_->end_turn();
   for (const auto& link : links_) link->connection().flush();
-  if (engine_.clustered()) engine_.shard_cluster()->repair_parts().bulk.flush();
+  if (env_.clustered()) env_.shard_cluster()->repair_parts().bulk.flush();
 }
 
 void ShardRegions::stop() {
@@ -191,12 +192,13 @@ runtime::Status ShardRegions::receive(uint64_t client_id, std::string_view bytes
   if (!request || request->service >= LinkService::stats) return malformed_link_message();
   if (!context_->has_view()) return runtime::fail("the node is starting");
   auto respond = [this, client_id, id = frame->id](const LinkResponse& response) {
-    if (!engine_.sessions().contains(client_id)) return;
+    SessionTable& sessions = context_->parts().sessions;
+    if (!sessions.contains(client_id)) return;
     std::string reply;
     object::ByteWriter(reply).varint(id);
     encode_link_response(response, reply);
-    engine_.sessions().push(client_id, fmt::format("${}\r\n", reply.size()));
-    engine_.sessions().push(client_id, reply.append("\r\n"));
+    sessions.push(client_id, fmt::format("${}\r\n", reply.size()));
+    sessions.push(client_id, reply.append("\r\n"));
   };
   if (request->service == LinkService::hello) {
     serve_hello(*request, respond);
@@ -225,7 +227,7 @@ void ShardRegions::serve(std::string_view bytes, Done done) {
   switch (request->service) {
     case LinkService::stats: {
       RegionStats own = stats();
-      own.was_written = context_->identity().data_set == 0 && engine_.store().was_written();
+      own.was_written = context_->identity().data_set == 0 && env_.store().was_written();
       own.keeps_hints = context_->view().conflict_policies().any_sloppy() &&
                         context_->shard_cluster().keeps_hints();
       return done(wire::encode(own));

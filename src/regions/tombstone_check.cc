@@ -43,8 +43,8 @@ void confirm_parts(RegionContext& context, object::SlotSet covered,
     }
   }
   if (confirmed_slots(context, covered, parts) == covered) return done(covered);
-  context.engine().run_after(kLateChangesUs, [&context, covered, done = std::move(done),
-                                              parts = std::move(parts)]() mutable {
+  context.env().run_after(kLateChangesUs, [&context, covered, done = std::move(done),
+                                           parts = std::move(parts)]() mutable {
     done(confirmed_slots(context, covered, parts));
   });
 }

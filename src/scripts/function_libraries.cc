@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
@@ -90,8 +90,8 @@ runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::load(
 
 runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::run(
     std::string name, const std::string& code, uint64_t timeout_us) const {
-  const std::shared_ptr<LuaState>& lua = engine_.scripts().lua();
-  Loading loading(engine_.times(), timeout_us);
+  const std::shared_ptr<LuaState>& lua = scripts_.lua();
+  Loading loading(times_, timeout_us);
   // The newline of the first line is kept, so that line numbers in errors are correct.
   auto registered = lua->load_library(std::string_view(code).substr(code.find('\n')), loading);
   if (!registered) return std::unexpected(registered.error());

@@ -89,10 +89,10 @@ std::shared_ptr<const DeferredLoad> deferred_load(const Definition& definition,
   return std::make_shared<const DeferredLoad>(std::move(load));
 }
 
-void parse_aggregation(ShardEngine& engine, const Definition& definition, const Request& request,
+void parse_aggregation(ShardSearch& search, const Definition& definition, const Request& request,
                        Aggregation& aggregation) {
   Selection& selection = aggregation.selection;
-  SharedOptions shared(search_defaults(engine, definition), selection);
+  SharedOptions shared(search_defaults(search, definition), selection);
   RowOptions rows(aggregation.pipeline);
   const bool is_part = request.slots != nullptr;
   bool is_inputs_only = false;
@@ -184,11 +184,11 @@ void add_loaded_values(Page& page, std::span<const std::string> parts, Pace& pac
   }
 }
 
-IndexPlan plan_aggregation(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_aggregation(ShardSearch& search, const std::shared_ptr<const Definition>& definition,
                            const Request& request);
 
 // A failure closes the cursor, because a further read would skip the rows of this page.
-void load_and_reply(ShardEngine& engine, const DeferredLoad& load, Page rows, int protocol,
+void load_and_reply(ShardSearch& search, const DeferredLoad& load, Page rows, int protocol,
                     Finish finish) {
   const auto page = std::make_shared<Page>(std::move(rows));
   const std::string count = std::to_string(page->rows.size());
@@ -198,14 +198,14 @@ void load_and_reply(ShardEngine& engine, const DeferredLoad& load, Page rows, in
     const std::string* const key = value_of(row, DeferredLoad::kKeyProperty).string();
     args.push_back(key == nullptr ? std::string_view() : *key);
   }
-  const Request request{.spec = engine.commands().find(args),
+  const Request request{.spec = search.env().commands().find(args),
                         .args = args,
                         .keys = {},
                         .protocol = protocol,
                         .quorums = load.quorums,
                         .restricted_as = load.user,
                         .by_internal_client = true};
-  const auto planner = [page](ShardEngine& shard, const auto& definition, const Request& own) {
+  const auto planner = [page](ShardSearch& shard, const auto& definition, const Request& own) {
     IndexPlan plan = plan_aggregation(shard, definition, own);
     plan.combine = [page](std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
       add_loaded_values(*page, parts, pace);
@@ -214,9 +214,9 @@ void load_and_reply(ShardEngine& engine, const DeferredLoad& load, Page rows, in
     };
     return plan;
   };
-  request_from_index(engine, request, planner,
-                     [&engine, page, finish = std::move(finish)](const auto& write) mutable {
-                       if (page->cursor) engine.search().cursors().close(*page->cursor);
+  request_from_index(search, request, planner,
+                     [&search, page, finish = std::move(finish)](const auto& write) mutable {
+                       if (page->cursor) search.cursors().close(*page->cursor);
                        finish(write);
                      });
 }
@@ -234,7 +234,7 @@ Page run_pipeline(Aggregation& aggregation, std::span<const std::string> parts, 
 }
 
 // Returns the first page, and keeps the other rows.
-Page open_cursor(ShardEngine& engine, Cursor cursor, Page all, Pace& pace) {
+Page open_cursor(ShardSearch& search, Cursor cursor, Page all, Pace& pace) {
   cursor.rows = std::move(all.rows);
   cursor.total = all.total;
   Page first = take_page(cursor);
@@ -245,14 +245,14 @@ Page open_cursor(ShardEngine& engine, Cursor cursor, Page all, Pace& pace) {
   if (cursor.load) {
     for (const std::string& arg : cursor.load->args) cursor.bytes += arg.size();
   }
-  if (!cursor.rows.empty()) first.cursor = engine.search().cursors().open(std::move(cursor));
+  if (!cursor.rows.empty()) first.cursor = search.cursors().open(std::move(cursor));
   return first;
 }
 
-IndexPlan plan_aggregation(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_aggregation(ShardSearch& search, const std::shared_ptr<const Definition>& definition,
                            const Request& request) {
   const auto aggregation = std::make_shared<Aggregation>();
-  parse_aggregation(engine, *definition, request, *aggregation);
+  parse_aggregation(search, *definition, request, *aggregation);
   if (std::optional<Cursor>& cursor = aggregation->cursor) {
     cursor->index = definition->name;
     cursor->load = aggregation->load;
@@ -263,18 +263,18 @@ IndexPlan plan_aggregation(ShardEngine& engine, const std::shared_ptr<const Defi
   plan.compute_part = [aggregation](const ShardScope& scope) {
     return run_selection(aggregation->selection, scope);
   };
-  plan.combine = [&engine, aggregation](std::span<const std::string> parts, ReplyWriter& reply,
+  plan.combine = [&search, aggregation](std::span<const std::string> parts, ReplyWriter& reply,
                                         Pace& pace) {
     Page& page = aggregation->page;
     page = run_pipeline(*aggregation, parts, pace);
     if (aggregation->cursor)
-      page = open_cursor(engine, *aggregation->cursor, std::move(page), pace);
+      page = open_cursor(search, *aggregation->cursor, std::move(page), pace);
     if (aggregation->load == nullptr || page.rows.empty()) write_page(reply, page, pace);
   };
   if (aggregation->load == nullptr) return plan;
   plan.last_argument = kInputsOnly;
-  plan.follow_up = [&engine, aggregation, protocol = request.protocol](Finish finish) {
-    load_and_reply(engine, *aggregation->load, std::move(aggregation->page), protocol,
+  plan.follow_up = [&search, aggregation, protocol = request.protocol](Finish finish) {
+    load_and_reply(search, *aggregation->load, std::move(aggregation->page), protocol,
                    std::move(finish));
   };
   return plan;
@@ -294,9 +294,8 @@ struct CursorCall {
 };
 
 // `done` gets the reply, or nothing if the shard does not have the cursor.
-void run_cursor_call(ShardEngine& engine, const CursorCall& call,
-                     ShardEngine::Continuation<std::string> done) {
-  Cursors& cursors = engine.search().cursors();
+void run_cursor_call(ShardSearch& search, const CursorCall& call, Continuation<std::string> done) {
+  Cursors& cursors = search.cursors();
   Cursor* const cursor = cursors.use(call.id, call.user);
   if (cursor == nullptr) return done({});
   Finish finish = [protocol = call.protocol, done = std::move(done)](const auto& write) mutable {
@@ -317,7 +316,7 @@ void run_cursor_call(ShardEngine& engine, const CursorCall& call,
   } else {
     page.cursor = call.id;
   }
-  if (load) return load_and_reply(engine, *load, std::move(page), call.protocol, std::move(finish));
+  if (load) return load_and_reply(search, *load, std::move(page), call.protocol, std::move(finish));
   Pace unlimited;
   finish([&](ReplyWriter& reply) { write_page(reply, page, unlimited); });
 }
@@ -347,17 +346,17 @@ void ft_cursor_command(CommandContext& context) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  context.engine.on_every_shard_async<std::string>(
-      [call](ShardEngine& shard, ShardEngine::Continuation<std::string> done) {
-        run_cursor_call(shard, call, std::move(done));
+  context.env.on_every_shard_async<std::string>(
+      [call, all = search_of(context).all()](ShardEnv& shard, Continuation<std::string> done) {
+        run_cursor_call(all.of(shard), call, std::move(done));
       },
-      [&engine = context.engine, copies, is_from_peer = context.slots != nullptr,
+      [&env = context.env, copies, is_from_peer = context.slots != nullptr,
        finish =
            std::make_shared<Finish>(context.defer())](const std::vector<std::string>& replies) {
         if (is_from_peer || !std::ranges::all_of(replies, &std::string::empty)) {
           return finish_with_first(*finish, replies);
         }
-        run_on_other_nodes(engine, copies->request(0), kTimeoutDefaultMs * 1000)
+        run_on_other_nodes(env, copies->request(0), kTimeoutDefaultMs * 1000)
             .then([finish](const NodeResponses& all) {
               finish_with_first(*finish, all | std::views::transform(&NodeResponse::bytes));
             });

@@ -34,7 +34,7 @@ const Definition& existing_index(CommandContext& context, std::string_view name,
 // Returns how the names of the shared texts with the index's synonyms begin.
 std::string synonym_texts_of(std::string_view index);
 // Returns no words if there is no such dictionary.
-std::vector<std::string> dictionary_words(ShardEngine& engine, std::string_view name);
+std::vector<std::string> dictionary_words(ShardEnv& env, std::string_view name);
 
 // Makes a command handler of a function that may throw a Refusal before it replies or defers.
 template <void (&Run)(CommandContext&)>

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 
@@ -54,7 +54,7 @@ void ft_config_get_command(CommandContext& context) {
     if (option->setting == nullptr) {
       reply.bulk(option->fixed_value);
     } else {
-      reply.bulk(std::to_string(context.engine.settings().*option->setting));
+      reply.bulk(std::to_string(context.env.settings().*option->setting));
     }
   }
 }
@@ -75,7 +75,7 @@ void ft_config_set_command(CommandContext& context) {
   const std::array<std::string_view, 4> args{"CONFIG", "SET", option->directive, value};
   CommandContext translated = context;
   translated.args = args;
-  context.engine.commands().find(translated.args)->handler(translated);
+  context.env.commands().find(translated.args)->handler(translated);
 }
 
 constexpr Bits kConfigures = command_flag::kModule | command_flag::kAdmin |

@@ -323,10 +323,10 @@ void reply_cursors(Cursors& cursors, Cursor text, Cursor vector, ReplyWriter& re
   reply.array(0);
 }
 
-IndexPlan plan_hybrid(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_hybrid(ShardSearch& search, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
   const auto hybrid = std::make_shared<Hybrid>();
-  SearchDefaults defaults = search_defaults(engine, *definition);
+  SearchDefaults defaults = search_defaults(search, *definition);
   defaults.dialect = 2;
   HybridParser(*definition, request.args, defaults, *hybrid).parse();
   if (std::optional<Cursor>& cursor = hybrid->cursor) {
@@ -341,15 +341,15 @@ IndexPlan plan_hybrid(ShardEngine& engine, const std::shared_ptr<const Definitio
       object::ByteWriter(part).sized(run_selection(ranking->selection, scope));
     return part;
   };
-  plan.combine = [hybrid, &engine, began_us = engine.loop().clock().latest_us()](
+  plan.combine = [hybrid, &search, began_us = search.env().loop().clock().latest_us()](
                      std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
     if (const std::optional<Cursor>& empty = hybrid->cursor) {
       Cursor text = cursor_of(*hybrid, hybrid->text, *empty, parts, pace);
       Cursor vector = cursor_of(*hybrid, hybrid->vector, *empty, parts, pace);
-      return reply_cursors(engine.search().cursors(), std::move(text), std::move(vector), reply);
+      return reply_cursors(search.cursors(), std::move(text), std::move(vector), reply);
     }
     // Clients expect a time above 0, so it is rounded up.
-    const uint64_t elapsed_us = engine.loop().clock().latest_us() - began_us + 1;
+    const uint64_t elapsed_us = search.env().loop().clock().latest_us() - began_us + 1;
     const double elapsed_ms = static_cast<double>(elapsed_us) / 1000;
     reply_hybrid(*hybrid, parts, elapsed_ms, reply, pace);
   };

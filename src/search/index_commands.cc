@@ -49,7 +49,7 @@ TextChanges with_dropped_synonyms(const TextChanges& changes, const cluster::Sha
 }
 
 // An empty result of `change` means that the name is taken, and the reply is then `taken_error`.
-void commit_everywhere(ShardEngine& engine, TextChange change, Finish finish,
+void commit_everywhere(ShardEnv& env, TextChange change, Finish finish,
                        const char* taken_error = nullptr) {
   auto changed = [taken_error,
                   finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
@@ -59,11 +59,11 @@ void commit_everywhere(ShardEngine& engine, TextChange change, Finish finish,
       reply.ok();
     });
   };
-  commit_texts(engine, cluster::TextKind::search_index, std::move(change), std::move(changed));
+  commit_texts(env, cluster::TextKind::search_index, std::move(change), std::move(changed));
 }
 
-void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
-  commit_everywhere(engine, std::bind_front(with_dropped_synonyms, std::move(changes)),
+void change_everywhere(ShardEnv& env, TextChanges changes, Finish finish) {
+  commit_everywhere(env, std::bind_front(with_dropped_synonyms, std::move(changes)),
                     std::move(finish));
 }
 
@@ -74,13 +74,13 @@ std::string text_in(const cluster::SharedTexts& texts, const std::string& name) 
 
 // `command` is the text that defines an index or an alias, and its first argument is the name.
 void define(CommandContext& context, std::string_view prefix, Args command) {
-  ShardEngine& engine = context.engine;
+  ShardEnv& env = context.env;
   if (command[1].size() > kDefinitionNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
   std::string name = text_name(prefix, command[1]), text;
   append_command(text, command);
   if (text.size() > kDefinitionBytesMax)
     throw Refusal("ERR the definition of an index exceeds 64 KiB");
-  const cluster::SharedTexts& known = *engine.cluster().view().search_indexes();
+  const cluster::SharedTexts& known = *env.cluster().view().search_indexes();
   const auto is_counted = [](const auto& named) { return !is_word_list(named.first); };
   if (std::cmp_greater_equal(std::ranges::count_if(known, is_counted), kDefinitionsMax) &&
       !known.contains(name)) {
@@ -96,14 +96,14 @@ void define(CommandContext& context, std::string_view prefix, Args command) {
     if (!checked.empty()) return runtime::fail("another client has changed the index meanwhile");
     return TextChanges();
   };
-  commit_everywhere(engine, std::move(change), context.defer(),
+  commit_everywhere(env, std::move(change), context.defer(),
                     prefix == kAliasTextPrefix ? "Alias already exists" : "Index already exists");
 }
 
 // As in Redis, only a user who may read all keys of an index may change it or its aliases.
 void check_access(const CommandContext& context, const Definition& definition) {
   if (context.restricted_as == 0) return;
-  const auto user = context.engine.users().find(context.restricted_as);
+  const auto user = search_of(context).users().find(context.restricted_as);
   for (const std::string& prefix : definition.prefixes) {
     const auto reads = [&](const AclSelector& each) {
       return each.databases().contains(0) && each.reads_keys_with(prefix);
@@ -114,9 +114,9 @@ void check_access(const CommandContext& context, const Definition& definition) {
 }
 
 void ft_create_command(CommandContext& context) {
-  if (context.db != context.engine.databases().stored(0))
+  if (context.db != context.env.databases().stored(0))
     throw Refusal("Cannot create index on db != 0");
-  if (context.engine.search().catalog().indexes().contains(context.args[1])) {
+  if (search_of(context).catalog().indexes().contains(context.args[1])) {
     if (!is_idempotent_form(context)) throw Refusal("Index already exists");
     return context.reply.ok();
   }
@@ -138,7 +138,7 @@ void ft_alter_command(CommandContext& context) {
   const std::string_view first = fields[fields.size() > 2 && same_name(fields[1], "AS") ? 2 : 0];
   if (is_idempotent_form(context) && definition.find(first)) return context.reply.ok();
   const std::vector<std::string> words =
-      words_of_index_text(context.engine.cluster().view().search_indexes()->at(
+      words_of_index_text(context.env.cluster().view().search_indexes()->at(
           text_name(kIndexTextPrefix, definition.name)));
   std::vector<std::string_view> command(words.begin(), words.end());
   command.insert(command.end(), fields.begin(), fields.end());
@@ -160,8 +160,9 @@ KeyListing documents_of(const std::string& index, uint64_t restricted_as) {
 }
 
 void ft_dropindex_command(CommandContext& context) {
-  ShardEngine& engine = context.engine;
-  if (is_idempotent_form(context) && engine.search().catalog().find(context.args[1]) == nullptr) {
+  ShardSearch& search = search_of(context);
+  ShardEnv& env = context.env;
+  if (is_idempotent_form(context) && search.catalog().find(context.args[1]) == nullptr) {
     return context.reply.ok();
   }
   const std::string name = existing_index(context, context.args[1], "Unknown Index name").name;
@@ -171,24 +172,25 @@ void ft_dropindex_command(CommandContext& context) {
   in.skip("");  // Older clients send an empty argument for no option.
   if (!in.at_end()) in.fail_unknown();
   TextChanges changes{{text_name(kIndexTextPrefix, name), ""}};
-  for (const auto& [alias, index] : engine.search().catalog().aliases()) {
+  for (const auto& [alias, index] : search.catalog().aliases()) {
     if (index == name) changes.emplace(text_name(kAliasTextPrefix, alias), "");
   }
   // A master sends the removals of the keys as commands of their own.
   if (!removes || is_idempotent_form(context))
-    return change_everywhere(engine, std::move(changes), context.defer());
+    return change_everywhere(env, std::move(changes), context.defer());
   if (context.transaction != nullptr)
     throw Refusal("ERR documents cannot be deleted with their index in a transaction");
-  remove_listed_keys(engine, documents_of(name, context.restricted_as),
-                     [&engine, changes, finish = context.defer()](const auto& removed) mutable {
+  remove_listed_keys(env, search.sessions(), search.users(),
+                     documents_of(name, context.restricted_as),
+                     [&env, changes, finish = context.defer()](const auto& removed) mutable {
                        if (removed)
-                         return change_everywhere(engine, std::move(changes), std::move(finish));
+                         return change_everywhere(env, std::move(changes), std::move(finish));
                        finish([&](ReplyWriter& reply) { reply.error(removed.error()); });
                      });
 }
 
 void ft_alias_command(CommandContext& context) {
-  const Catalog& catalog = context.engine.search().catalog();
+  const Catalog& catalog = search_of(context).catalog();
   const std::string_view alias = context.args[1];
   if (!catalog.indexes().contains(context.args[2]))
     throw Refusal("Unknown index name (or name is an alias itself)");
@@ -205,10 +207,10 @@ void ft_alias_command(CommandContext& context) {
 }
 
 void ft_aliasdel_command(CommandContext& context) {
-  const Catalog& catalog = context.engine.search().catalog();
+  const Catalog& catalog = search_of(context).catalog();
   if (catalog.aliases().contains(context.args[1])) {
     if (const auto live = catalog.find(context.args[1])) check_access(context, *live->definition());
-    return change_everywhere(context.engine, {{text_name(kAliasTextPrefix, context.args[1]), ""}},
+    return change_everywhere(context.env, {{text_name(kAliasTextPrefix, context.args[1]), ""}},
                              context.defer());
   }
   if (!is_idempotent_form(context)) throw Refusal("Alias does not exist");
@@ -269,7 +271,7 @@ constexpr CommandSpec kIndexCommands[] = {
 
 const Definition& existing_index(CommandContext& context, std::string_view name,
                                  const char* error) {
-  const auto live = context.engine.search().catalog().find(name);
+  const auto live = search_of(context).catalog().find(name);
   if (live == nullptr) throw Refusal(error);
   check_access(context, *live->definition());
   return *live->definition();

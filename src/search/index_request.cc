@@ -13,6 +13,7 @@
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/search/shard_search.h"
+#include "quorate/session/session_table.h"
 
 #include "search/isolation_check.h"
 #include "search/shard/catalog.h"
@@ -52,20 +53,21 @@ struct NodeShare {
 };
 
 // Fails unless the shard has every acknowledged change of the slots that it is to search.
-runtime::Status check_slots(ShardEngine& engine, const NodeShare& share) {
+runtime::Status check_slots(ShardSearch& search, const NodeShare& share) {
   if (share.slots != nullptr) {
-    return engine.shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
+    return search.env().shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
   }
-  if (!share.needs_leases || engine.shard_cluster()->admission().leases_all_slots()) return {};
+  if (!share.needs_leases || search.env().shard_cluster()->admission().leases_all_slots())
+    return {};
   return fail_not_leased();
 }
 
 // Returns nothing if the request has to wait for the build of the index, or for a large value.
-std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64_t deadline_us) {
-  Worker& worker = engine.search().worker();
-  const auto live = engine.search().catalog().find_by_id(share.index_id);
+std::optional<Part> try_part(ShardSearch& search, const NodeShare& share, uint64_t deadline_us) {
+  Worker& worker = search.worker();
+  const auto live = search.catalog().find_by_id(share.index_id);
   if (live == nullptr) return fail_no_index();
-  if (auto usable = check_slots(engine, share); !usable) return std::unexpected(usable.error());
+  if (auto usable = check_slots(search, share); !usable) return std::unexpected(usable.error());
   live->refresh();
   if (share.plan.is_query && !live->is_built()) {
     if (share.needs_leases) return fail_not_leased();
@@ -73,12 +75,12 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
     return runtime::fail(ErrorCode::loading, fmt::format("the index is being built ({:.0f} %)",
                                                          100 * live->progress()));
   }
-  const TransactionTrace& transactions = engine.search().catalog().transactions();
+  const TransactionTrace& transactions = search.catalog().transactions();
   if (share.wants_stamps && transactions.has_partial_value(*live->definition())) {
     if (worker.now_us() < deadline_us) return std::nullopt;
     return runtime::fail(ErrorCode::try_again, "a large key of the index is being replaced");
   }
-  const auto user = share.restricted_as == 0 ? nullptr : engine.users().find(share.restricted_as);
+  const auto user = share.restricted_as == 0 ? nullptr : search.users().find(share.restricted_as);
   const auto sees = [&](uint16_t slot, std::string_view key) {
     if (share.slots != nullptr && !share.slots->contains(slot)) return false;
     const auto lets_read = [&](const AclSelector& each) {
@@ -93,26 +95,26 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   // A dropped index has stopped following the keys.
   if (live->is_dropped()) return fail_no_index();
   // Slots may have moved away while the fiber was suspended.
-  const runtime::Status complete = check_slots(engine, share);
+  const runtime::Status complete = check_slots(search, share);
   return complete ? Part(std::move(part)) : std::unexpected(complete.error());
 }
 
-void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
-                 ShardEngine::Continuation<Part> done) {
-  Worker& worker = engine.search().worker();
+void submit_part(ShardSearch& search, std::shared_ptr<const NodeShare> share,
+                 Continuation<Part> done) {
+  Worker& worker = search.worker();
   const uint64_t deadline_us = worker.now_us() + share->plan.timeout_ms * 1000;
-  worker.submit([&worker, share = std::move(share), deadline_us, done = std::move(done)]() mutable {
+  worker.submit([&search, share = std::move(share), deadline_us, done = std::move(done)]() mutable {
     std::optional<Part> part;
     try {
-      part = try_part(worker.engine(), *share, deadline_us);
+      part = try_part(search, *share, deadline_us);
     } catch (const Refusal& refusal) {
       part = runtime::fail(refusal.what());
     }
     if (!part) return false;
-    worker.run_outside([&engine = worker.engine(), is_leased = share->needs_leases,
-                        done = std::move(done), part = *std::move(part)]() mutable {
+    search.worker().run_outside([&search, is_leased = share->needs_leases, done = std::move(done),
+                                 part = *std::move(part)]() mutable {
       if (!is_leased || !part) return done(std::move(part));
-      engine.shard_cluster()->terms().when_all_committed(
+      search.env().shard_cluster()->terms().when_all_committed(
           [done = std::move(done), part = std::move(part)](bool has_committed) mutable {
             done(has_committed ? std::move(part) : fail_not_leased());
           });
@@ -121,24 +123,25 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
   });
 }
 
-runtime::Async<void> submit_leased_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
-                                        ShardEngine::Continuation<Part> done) {
+runtime::Async<void> submit_leased_part(ShardSearch& search, std::shared_ptr<const NodeShare> share,
+                                        Continuation<Part> done) {
   constexpr uint64_t kIntentsTimeoutUs = 100'000;
   const bool are_applied =
-      co_await await_intents(engine, object::SlotSet::all(), kIntentsTimeoutUs);
+      co_await await_intents(search.env(), object::SlotSet::all(), kIntentsTimeoutUs);
   if (are_applied) {
-    submit_part(engine, std::move(share), std::move(done));
+    submit_part(search, std::move(share), std::move(done));
   } else {
     done(fail_not_leased());
   }
 }
 
-void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
+void compute_on_shards(ShardSearch& search, std::shared_ptr<const NodeShare> share,
                        std::function<void(Parts)> done) {
-  engine.on_every_shard_async<Part>(
-      [share](ShardEngine& shard, ShardEngine::Continuation<Part> finish) {
+  search.env().on_every_shard_async<Part>(
+      [share, all = search.all()](ShardEnv& env, Continuation<Part> finish) {
+        ShardSearch& shard = all.of(env);
         if (!share->needs_leases) return submit_part(shard, share, std::move(finish));
-        shard.coroutines().start(submit_leased_part(shard, share, std::move(finish)));
+        env.coroutines().start(submit_leased_part(shard, share, std::move(finish)));
       },
       [done = std::move(done)](std::vector<Part> all) {
         std::vector<std::string> parts;
@@ -155,14 +158,14 @@ void serve_slots(CommandContext& context, const Planner& planner) {
   std::string_view index_id = context.args[1];
   const bool wants_stamps = index_id.ends_with(kWantsStamps);
   if (wants_stamps) index_id.remove_suffix(1);
-  const auto live = context.engine.search().catalog().find_by_id(index_id);
+  const auto live = search_of(context).catalog().find_by_id(index_id);
   if (live == nullptr) return context.reply.error(error_text(fail_no_index().error()));
   Request request = context.request();
   request.slots = context.slots;
   auto share = std::make_shared<const NodeShare>(
-      planner(context.engine, live->definition(), request), live->definition()->id, &context.spec,
-      context.restricted_as, context.slots, context.quorums, false, wants_stamps);
-  compute_on_shards(context.engine, std::move(share),
+      planner(search_of(context), live->definition(), request), live->definition()->id,
+      &context.spec, context.restricted_as, context.slots, context.quorums, false, wants_stamps);
+  compute_on_shards(search_of(context), std::move(share),
                     [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                       (*finish)([&](ReplyWriter& reply) {
                         if (!parts) return reply.error(error_text(parts.error()));
@@ -179,14 +182,14 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   // values of earlier matches.
   enum class Isolation : uint8_t { checked, unchecked };
 
-  IndexRequest(ShardEngine& engine, const Request& request, Planner planner,
+  IndexRequest(ShardSearch& search, const Request& request, Planner planner,
                MissingIndexError missing, Isolation isolation)
-      : engine_(engine),
+      : search_(search),
         planner_(std::move(planner)),
         missing_(missing),
         isolation_(isolation),
-        check_(engine),
-        retry_until_us_(engine_.search().worker().now_us() + kDefinitionTimeoutUs) {
+        check_(search.env(), search.sessions().pause()),
+        retry_until_us_(search_.worker().now_us() + kDefinitionTimeoutUs) {
     copies_.add(request);
     copies_.seal();
   }
@@ -194,9 +197,9 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   // Resolves the index and parses the request. Throws a Refusal.
   void prepare() {
     const Request& request = copies_.request(0);
-    const auto live = engine_.search().catalog().find(request.args[1]);
+    const auto live = search_.catalog().find(request.args[1]);
     if (live == nullptr) throw Refusal(missing_(request.args[1]));
-    NodeShare share{planner_(engine_, live->definition(), request), live->definition()->id,
+    NodeShare share{planner_(search_, live->definition(), request), live->definition()->id,
                     request.spec, request.restricted_as};
     share.needs_leases = share.plan.is_query && may_lease_all_slots();
     share.wants_stamps = share.plan.is_query && isolation_ == Isolation::checked && has_stamps();
@@ -206,15 +209,14 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   // An index has only committed keys, so the result would lack the transaction's changes.
   void check_changes_of(TransactionCoordinator& transaction) const {
     if (!transaction.commits_once() || !share_->plan.is_query) return;
-    const Definition& index =
-        *engine_.search().catalog().find_by_id(share_->index_id)->definition();
+    const Definition& index = *search_.catalog().find_by_id(share_->index_id)->definition();
     const auto type = index.on_json ? storage::ElementType::json : storage::ElementType::hash;
     const auto is_document = [&](const auto& version) { return version && version->type == type; };
     const auto is_indexed = [&](const auto& of) {
       return index.covers(of.first) &&
              (is_document(of.second.committed) || is_document(of.second.prepared));
     };
-    const uint16_t db = engine_.databases().stored(0);
+    const uint16_t db = search_.env().databases().stored(0);
     PreparedKeys& keys = transaction.listed_keys();
     if (keys.has_flushed(db) || std::ranges::any_of(keys.of(db), is_indexed)) {
       throw Refusal(
@@ -231,20 +233,20 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
  private:
   // That is possible only if every member is a replica of every slot.
   bool may_lease_all_slots() const {
-    if (!engine_.clustered() || !copies_.request(0).quorums.empty()) return false;
-    const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+    if (!search_.env().clustered() || !copies_.request(0).quorums.empty()) return false;
+    const cluster::ClusterView& view = *search_.env().shard_cluster()->view();
     return view.members().size() <= view.quorum().replicas && coordinator::allows_read_leases(view);
   }
 
   bool has_stamps() const {
-    return !engine_.clustered() ||
-           engine_.cluster().view().data_format() >= cluster::kTransactionFormat;
+    return !search_.env().clustered() ||
+           search_.env().cluster().view().data_format() >= cluster::kTransactionFormat;
   }
 
   void scatter() {
     check_.begin_attempt();
-    if (engine_.clustered() && !share_->needs_leases) return scatter_to_leaders();
-    compute_on_shards(engine_, share_, [self = shared_from_this()](Parts parts) {
+    if (search_.env().clustered() && !share_->needs_leases) return scatter_to_leaders();
+    compute_on_shards(search_, share_, [self = shared_from_this()](Parts parts) {
       self->gathered(std::move(parts));
     });
   }
@@ -259,7 +261,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     if (!share_->plan.last_argument.empty()) args.push_back(share_->plan.last_argument);
     request.args = args;
     request.by_internal_client = true;  // The client's call has been counted.
-    GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
+    GatheredRequest::start(search_.env(), request, GatheredRequest::Missing::fail,
                            [self](const runtime::Status& status, const GatheredReply& reply) {
                              if (!status) return self->gathered(std::unexpected(status.error()));
                              self->gathered(reply.elements());
@@ -267,15 +269,15 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   }
 
   void gathered(Parts parts) {
-    Worker& worker = engine_.search().worker();
+    Worker& worker = search_.worker();
     const auto self = shared_from_this();
     if (parts) return check_isolation(*std::move(parts));
     const ErrorCode code = parts.error().code;
-    if (code == ErrorCode::not_leased && engine_.clustered()) return scatter_to_leaders();
+    if (code == ErrorCode::not_leased && search_.env().clustered()) return scatter_to_leaders();
     if (code != ErrorCode::no_index) return fail(error_text(parts.error()));
     if (worker.now_us() > retry_until_us_)
       return fail("TRYAGAIN the index has not reached all nodes");
-    engine_.run_after(kDefinitionRetryUs, [self] { self->retry(); });
+    search_.env().run_after(kDefinitionRetryUs, [self] { self->retry(); });
   }
 
   void check_isolation(std::vector<std::string> parts) {
@@ -284,11 +286,11 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     switch (share_->wants_stamps ? check_.end_attempt(parts) : Verdict::isolated) {
       case Verdict::isolated:
         check_.end_pause();
-        return engine_.search().worker().submit(
+        return search_.worker().submit(
             [self, parts = std::move(parts)] { return self->combine(parts); });
       case Verdict::repeat:
         if (!check_.has_paused()) return scatter();
-        return engine_.run_after(kPausedRetryUs, [self] { self->scatter(); });
+        return search_.env().run_after(kPausedRetryUs, [self] { self->scatter(); });
       case Verdict::give_up:
         return fail("TRYAGAIN transactions keep changing the keys of the index");
       case Verdict::malformed:
@@ -306,7 +308,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   }
 
   bool combine(std::span<const std::string> parts) {
-    Worker& worker = engine_.search().worker();
+    Worker& worker = search_.worker();
     ReplyWriter reply(reply_, copies_.request(0).protocol);
     Pace pace = worker.pace(worker.now_us() + share_->plan.timeout_ms * 1000);
     try {
@@ -327,7 +329,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     finish_([&](ReplyWriter& reply) { reply.error(error); });
   }
 
-  ShardEngine& engine_;
+  ShardSearch& search_;
   Planner planner_;
   MissingIndexError missing_;
   const Isolation isolation_;
@@ -352,20 +354,20 @@ void write_result_value(ReplyWriter& reply, const Value& value) {
 void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing) {
   if (context.slots != nullptr) return serve_slots(context, planner);
   using Isolation = IndexRequest::Isolation;
-  const bool has_all_slots = !context.engine.clustered() && context.transaction != nullptr;
-  const auto request =
-      std::make_shared<IndexRequest>(context.engine, context.request(), std::move(planner), missing,
-                                     has_all_slots ? Isolation::unchecked : Isolation::checked);
+  const bool has_all_slots = !context.env.clustered() && context.transaction != nullptr;
+  const auto request = std::make_shared<IndexRequest>(
+      search_of(context), context.request(), std::move(planner), missing,
+      has_all_slots ? Isolation::unchecked : Isolation::checked);
   request->prepare();
   if (context.transaction != nullptr && *context.transaction != nullptr)
     request->check_changes_of(**context.transaction);
   request->start(context.defer());
 }
 
-void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
+void request_from_index(ShardSearch& search, const Request& request, Planner planner,
                         Finish finish) {
   const auto own = std::make_shared<IndexRequest>(
-      engine, request, std::move(planner), no_such_index, IndexRequest::Isolation::unchecked);
+      search, request, std::move(planner), no_such_index, IndexRequest::Isolation::unchecked);
   try {
     own->prepare();
   } catch (const Refusal& refusal) {
@@ -374,14 +376,14 @@ void request_from_index(ShardEngine& engine, const Request& request, Planner pla
   own->start(std::move(finish));
 }
 
-SearchDefaults search_defaults(ShardEngine& engine, const Definition& definition) {
-  const EngineSettings& settings = engine.settings();
+SearchDefaults search_defaults(ShardSearch& search, const Definition& definition) {
+  const EngineSettings& settings = search.env().settings();
   return {.dialect = settings.search_default_dialect,
           .timeout_ms = settings.search_timeout_ms,
           .results_max = std::min<size_t>(settings.search_results_max, kResultsMax),
           .expansions_max = settings.search_expansions_max,
           .prefix_min = settings.search_prefix_min,
-          .synonyms = engine.search().catalog().synonyms_of(definition.name)};
+          .synonyms = search.catalog().synonyms_of(definition.name)};
 }
 
 std::string no_such_index(std::string_view name) { return excerpt(name) + ": no such index"; }

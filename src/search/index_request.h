@@ -14,6 +14,8 @@
 #include <span>
 #include <string>
 
+#include "quorate/search/shard_search.h"
+
 #include "search/shard/shard_query.h"
 
 namespace quorate::redis::search {
@@ -32,17 +34,17 @@ struct IndexPlan {
 };
 
 // Parses the request, whose second argument names the index. Throws a Refusal.
-using Planner = std::function<IndexPlan(ShardEngine&, const std::shared_ptr<const Definition>&,
+using Planner = std::function<IndexPlan(ShardSearch&, const std::shared_ptr<const Definition>&,
                                         const Request&)>;
 // Returns the error for an index that does not exist.
 using MissingIndexError = std::string (&)(std::string_view name);
 
 void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing);
 // The same for a request that a command makes by itself. It throws nothing.
-void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
+void request_from_index(ShardSearch& search, const Request& request, Planner planner,
                         Finish finish);
 
-SearchDefaults search_defaults(ShardEngine& engine, const Definition& definition);
+SearchDefaults search_defaults(ShardSearch& search, const Definition& definition);
 // The planners of FT.SEARCH and FT.AGGREGATE.
 Planner search_planner();
 Planner aggregation_planner();

@@ -207,7 +207,7 @@ void reply_info(ReplyWriter& reply, const Definition& definition, const IndexSta
   info.write(reply);
 }
 
-IndexPlan plan_info(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_info(ShardSearch& /*search*/, const std::shared_ptr<const Definition>& definition,
                     const Request& /*request*/) {
   return {.is_query = false,
           .compute_part = compute_stats,
@@ -257,7 +257,7 @@ void reply_tags(std::span<const std::string> parts, ReplyWriter& reply, Pace& pa
   }
 }
 
-IndexPlan plan_tags(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_tags(ShardSearch& /*search*/, const std::shared_ptr<const Definition>& definition,
                     const Request& request) {
   const auto field = definition->find(request.args[2]);
   if (!field) throw Refusal("No such field");
@@ -270,7 +270,7 @@ void ft_tagvals_command(CommandContext& context) {
 }
 
 void ft_list_command(CommandContext& context) {
-  const Catalog::Indexes& indexes = context.engine.search().catalog().indexes();
+  const Catalog::Indexes& indexes = search_of(context).catalog().indexes();
   context.reply.set(indexes.size());
   for (const auto& [name, index] : indexes) context.reply.bulk(name);
 }

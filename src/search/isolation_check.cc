@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/session/session_table.h"
-
 #include "search/shard/transaction_trace.h"
 
 namespace quorate::redis::search {
@@ -29,7 +27,7 @@ IsolationCheck::Verdict IsolationCheck::end_attempt(std::span<std::string> parts
   marks_ = std::move(marks);
   if (pause_) return now_us() < pause_->end_us ? Verdict::repeat : Verdict::give_up;
   if (++failed_attempts_ >= kAttemptsWithoutPause) {
-    pause_ = {static_cast<int64_t>(engine_.random().next()), now_us() + ClientPause::kQueryPauseUs};
+    pause_ = {static_cast<int64_t>(env_.random().next()), now_us() + ClientPause::kQueryPauseUs};
     set_paused(pause_->id, true);
   }
   return Verdict::repeat;
@@ -41,8 +39,7 @@ void IsolationCheck::end_pause() {
 
 void IsolationCheck::set_paused(int64_t id, bool paused) {
   using Reach = ClientPause::Reach;
-  engine_.sessions().pause().set_by_query(id, paused,
-                                          engine_.clustered() ? Reach::cluster : Reach::node);
+  client_pause_.set_by_query(id, paused, env_.clustered() ? Reach::cluster : Reach::node);
 }
 
 }  // namespace quorate::redis::search

@@ -11,7 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
+#include "quorate/session/connection/client_pause.h"
 
 namespace quorate::redis::search {
 
@@ -19,7 +20,8 @@ class IsolationCheck {
  public:
   enum class Verdict : uint8_t { isolated, repeat, give_up, malformed };
 
-  explicit IsolationCheck(ShardEngine& engine) : engine_(engine) {}
+  IsolationCheck(ShardEnv& env, ClientPause& client_pause)
+      : env_(env), client_pause_(client_pause) {}
 
   // Call it before the parts are requested.
   void begin_attempt() { began_us_ = now_us(); }
@@ -35,10 +37,11 @@ class IsolationCheck {
     uint64_t end_us = 0;
   };
 
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
   void set_paused(int64_t id, bool paused);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  ClientPause& client_pause_;
   uint64_t began_us_ = 0;
   std::vector<uint64_t> marks_;  // of the previous attempt
   unsigned failed_attempts_ = 0;

@@ -29,7 +29,7 @@ struct Profile {
 std::string compute_profiled_part(const IndexPlan& plan, ShardScope scope) {
   std::vector<ClauseProfile> clauses;
   scope.profile = &clauses;
-  const runtime::Clock& clock = scope.worker.engine().loop().clock();
+  const runtime::Clock& clock = scope.worker.env().loop().clock();
   const uint64_t began_us = clock.latest_us();
   std::string part;
   object::ByteWriter out(part);
@@ -127,7 +127,7 @@ void combine_profiled_parts(const IndexPlan& plan, Profile& profile, const runti
   if (!results.empty()) write_profiled_reply(reply, results.view(), profile);
 }
 
-IndexPlan plan_profile(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_profile(ShardSearch& search, const std::shared_ptr<const Definition>& definition,
                        const Request& request) {
   ArgumentReader in(request.args.subspan(2));
   in.refuse_any({"HYBRID"});
@@ -140,10 +140,10 @@ IndexPlan plan_profile(ShardEngine& engine, const std::shared_ptr<const Definiti
   args.insert(args.end(), in.rest().begin(), in.rest().end());
   Request command = request;
   command.args = args;
-  const runtime::Clock& clock = engine.loop().clock();
+  const runtime::Clock& clock = search.env().loop().clock();
   const uint64_t began_us = clock.latest_us();
   const Planner planner = is_search ? search_planner() : aggregation_planner();
-  const auto inner = std::make_shared<const IndexPlan>(planner(engine, definition, command));
+  const auto inner = std::make_shared<const IndexPlan>(planner(search, definition, command));
   profile->parsing_us = clock.latest_us() - began_us;
   IndexPlan plan = *inner;
   plan.compute_part = [inner](const ShardScope& scope) {

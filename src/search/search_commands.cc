@@ -214,10 +214,10 @@ void reply_search(const Search& search, const Definition& definition,
   write_hits();
 }
 
-IndexPlan plan_search(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_search(ShardSearch& shard, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
   const auto search = std::make_shared<const Search>(
-      SearchParser(*definition, request.args, search_defaults(engine, *definition)).take());
+      SearchParser(*definition, request.args, search_defaults(shard, *definition)).take());
   return {.timeout_ms = search->selection.timeout_ms,
           .compute_part =
               [search](const ShardScope& scope) { return run_selection(search->selection, scope); },
@@ -231,11 +231,12 @@ void ft_search_command(CommandContext& context) {
 }
 
 std::vector<std::string> explained_query(CommandContext& context) {
-  const auto live = context.engine.search().catalog().find(context.args[1]);
+  const auto live = search_of(context).catalog().find(context.args[1]);
   if (live == nullptr) throw Refusal(no_such_index(context.args[1]));
   const Definition& definition = *live->definition();
   const Search search =
-      SearchParser(definition, context.args, search_defaults(context.engine, definition)).take();
+      SearchParser(definition, context.args, search_defaults(search_of(context), definition))
+          .take();
   return explain(search.selection.query, definition);
 }
 

@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/engine/shard_engine.h"
 #include "quorate/storage/store/removal/key_pools.h"
 
 #include "search/command_lists.h"
@@ -12,11 +13,14 @@
 
 namespace quorate::redis {
 
-ShardSearch::ShardSearch(ShardEngine& engine)
-    : worker_(std::make_unique<search::Worker>(engine, has_work_, [this] { return work(); })),
-      catalog_(std::make_unique<search::Catalog>(engine, *worker_)),
-      cursors_(std::make_unique<search::Cursors>(engine)),
-      sets_(std::make_unique<search::SetIndexes>(engine, *worker_)) {}
+ShardSearch& search_of(const CommandContext& context) { return engine_of(context).search(); }
+
+ShardSearch::ShardSearch(const Parts& parts)
+    : parts_(parts),
+      worker_(std::make_unique<search::Worker>(parts.env, has_work_, [this] { return work(); })),
+      catalog_(std::make_unique<search::Catalog>(parts.env, *worker_)),
+      cursors_(std::make_unique<search::Cursors>(parts.env)),
+      sets_(std::make_unique<search::SetIndexes>(parts.env, *worker_)) {}
 
 // A suspended fiber is unwound first, while what it refers to still exists.
 ShardSearch::~ShardSearch() { worker_.reset(); }
@@ -34,7 +38,7 @@ bool ShardSearch::work() {
   const bool catalog_has_more = catalog_->work();
   std::vector<uint64_t> bytes = sets_->bytes_by_database();
   bytes[catalog_->database()] += catalog_->memory_bytes();
-  worker_->engine().store().pools().set_index_bytes(std::move(bytes));
+  worker_->env().store().pools().set_index_bytes(std::move(bytes));
   return sets_have_more || catalog_has_more;
 }
 

@@ -124,7 +124,7 @@ std::vector<SimilarElement> find_similar(CommandContext& context, VectorSetRef& 
     std::push_heap(heap.begin(), heap.end());
     return true;
   };
-  SetIndex* const index = query.is_exact ? nullptr : context.engine.search().sets().current(set);
+  SetIndex* const index = query.is_exact ? nullptr : search_of(context).sets().current(set);
   if (index == nullptr) {
     set.visit_from({}, offer);
   } else {
@@ -193,7 +193,7 @@ void vlinks_command(CommandContext& context) {
 }
 
 size_t count_attributes(CommandContext& context, VectorSetRef& set) {
-  if (const SetIndex* const index = context.engine.search().sets().current(set))
+  if (const SetIndex* const index = search_of(context).sets().current(set))
     return index->with_attributes();
   size_t count = 0;
   set.visit_from({}, [&count](const VectorElement& element) {

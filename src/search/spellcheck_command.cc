@@ -41,10 +41,10 @@ void collect_checked_words(const Query& query, const Clause& clause, SpellCheck&
   known->second.insert(fields.begin(), fields.end());
 }
 
-SpellCheck parse_spell_check(ShardEngine& engine, const Definition& definition,
+SpellCheck parse_spell_check(ShardSearch& search, const Definition& definition,
                              const Request& request, Selection& selection) {
   SpellCheck check;
-  SharedOptions shared(search_defaults(engine, definition), selection);
+  SharedOptions shared(search_defaults(search, definition), selection);
   std::set<std::pair<std::string_view, bool>> dictionaries;
   for (ArgumentReader in(request.args.subspan(3)); !in.at_end();) {
     if (in.skip("DISTANCE")) {
@@ -63,7 +63,7 @@ SpellCheck parse_spell_check(ShardEngine& engine, const Definition& definition,
   // Only the node that was asked uses the dictionaries.
   if (request.slots != nullptr) return check;
   for (const auto& [name, includes] : dictionaries) {
-    const std::vector<std::string> words = dictionary_words(engine, name);
+    const std::vector<std::string> words = dictionary_words(search.env(), name);
     if (words.empty()) throw Refusal("Dict does not exist: " + excerpt(name));
     for (const std::string& word : words) {
       if (includes) {
@@ -206,11 +206,11 @@ void reply_corrections(const SpellCheck& check, std::span<const std::string> par
   }
 }
 
-IndexPlan plan_spell_check(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_spell_check(ShardSearch& search, const std::shared_ptr<const Definition>& definition,
                            const Request& request) {
   Selection selection;
   const auto check = std::make_shared<const SpellCheck>(
-      parse_spell_check(engine, *definition, request, selection));
+      parse_spell_check(search, *definition, request, selection));
   return {.timeout_ms = selection.timeout_ms,
           .compute_part =
               [check](const ShardScope& scope) { return compute_corrections(*check, scope); },

@@ -80,7 +80,7 @@ void check_word_list_command(const CommandContext& context) {
 void commit_word_list(CommandContext& context, WordListChange own) {
   const auto change = std::make_shared<WordListChange>(std::move(own));
   commit_texts(
-      context.engine, cluster::TextKind::search_index,
+      context.env, cluster::TextKind::search_index,
       [change](const cluster::SharedTexts& texts) { return changed_word_list(*change, texts); },
       [change, finish = context.defer()](const auto& made) mutable {
         finish([&](ReplyWriter& reply) {
@@ -110,7 +110,7 @@ void ft_synupdate_command(CommandContext& context) {
 }
 
 void ft_syndump_command(CommandContext& context) {
-  const Catalog& catalog = context.engine.search().catalog();
+  const Catalog& catalog = search_of(context).catalog();
   const auto live = catalog.find(context.args[1]);
   if (live == nullptr) throw Refusal("Unknown index name");
   const Synonyms* const synonyms = catalog.synonyms_of(live->definition()->name);
@@ -140,7 +140,7 @@ void change_dictionary(CommandContext& context) {
 }
 
 void ft_dictdump_command(CommandContext& context) {
-  const std::vector<std::string> words = dictionary_words(context.engine, context.args[1]);
+  const std::vector<std::string> words = dictionary_words(context.env, context.args[1]);
   context.reply.set(words.size());
   for (const std::string& word : words) context.reply.bulk(word);
 }
@@ -170,8 +170,8 @@ std::string synonym_texts_of(std::string_view index) {
   return std::string(kSynonymTextPrefix) + digest_in_name(index) + "/";
 }
 
-std::vector<std::string> dictionary_words(ShardEngine& engine, std::string_view name) {
-  const cluster::SharedTexts& texts = *engine.cluster().view().search_indexes();
+std::vector<std::string> dictionary_words(ShardEnv& env, std::string_view name) {
+  const cluster::SharedTexts& texts = *env.cluster().view().search_indexes();
   const auto found = texts.find(dictionary_text_name(name));
   std::vector<std::string> words = words_of_index_text(found == texts.end() ? "" : found->second);
   if (!words.empty()) words.erase(words.begin(), words.begin() + 2);

@@ -24,19 +24,19 @@ std::string data_id_of(const ClusterControl& cluster) {
 
 }  // namespace
 
-void BackupFeed::update(const ClusterControl& cluster, const EventLog& events,
-                        redis::ShardEngine& first) {
+void BackupFeed::update(const ClusterControl& cluster, const EventLog& events, ShardThread& first) {
+  redis::ReplicationStream& stream = first.engine().outgoing();
   const auto& flushes = events.of_kind(runtime::EventKind::flush);
   const redis::BackupSource source{.data_id = data_id_of(cluster),
                                    .flush_ms = flushes.empty() ? 0 : flushes.rbegin()->time_ms,
                                    .rules = cluster::Colocation::of(cluster.members()).rules.all()};
   if (std::exchange(source_, source) != source) {
-    first.loop().post([&first, source] { first.outgoing().set_backup_source(source); });
+    first.engine().loop().post([&stream, source] { stream.set_backup_source(source); });
   }
   const uint64_t time_ms = redis::LastRestorePoint::time_in(cluster.members());
   if (std::exchange(restore_point_ms_, time_ms) != time_ms) {
-    first.loop().post(
-        [&first, time_ms] { first.outgoing().last_restore_point().note_shared(time_ms); });
+    first.engine().loop().post(
+        [&stream, time_ms] { stream.last_restore_point().note_shared(time_ms); });
   }
 }
 

@@ -7,17 +7,18 @@
 
 #include <cstdint>
 
-#include "quorate/engine/shard_engine.h"
 #include "quorate/events/event_log.h"
 #include "quorate/membership/cluster_control.h"
 #include "quorate/psync/master/backup_marks.h"
+
+#include "server/shard_thread.h"
 
 namespace quorate::server {
 
 class BackupFeed {
  public:
-  // Posts what has changed since the last call to `first`, which is the engine of shard 0.
-  void update(const ClusterControl& cluster, const EventLog& events, redis::ShardEngine& first);
+  // Posts what has changed since the last call to `first`, which is shard 0.
+  void update(const ClusterControl& cluster, const EventLog& events, ShardThread& first);
 
  private:
   redis::BackupSource source_;

@@ -96,13 +96,14 @@ void DumpLoad::replace(const std::vector<std::string>& names, uint64_t client_id
       if (!libraries) return finish(std::unexpected(libraries.error()));
       ShardThread& first = *shards_[0];
       first.loop().post([this, &first, client_id, code = *libraries] {
-        control_.post([this, client_id, good = redis::check_libraries(first.engine(), code)] {
-          if (good) {
-            replace_by_checked(client_id);
-          } else {
-            finish(good);
-          }
-        });
+        control_.post(
+            [this, client_id, good = redis::check_libraries(first.engine().functions(), code)] {
+              if (good) {
+                replace_by_checked(client_id);
+              } else {
+                finish(good);
+              }
+            });
       });
     });
   });

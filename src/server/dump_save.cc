@@ -27,8 +27,9 @@ void begin_writing(const DumpSave& save, runtime::Executor& disk,
   engine.loop().post([&engine, &disk, file = std::move(file), purpose = save.purpose,
                       origin = save.origin, client_id = save.client_id, begun = save.begun,
                       ended = resume_with(save.control, written)]() mutable {
-    auto saver = redis::make_dump_saver(engine, disk, std::move(file), purpose, std::move(ended),
-                                        origin, std::move(begun));
+    auto saver = redis::make_dump_saver(engine, engine.snapshots(), engine.functions(), disk,
+                                        std::move(file), purpose, std::move(ended), origin,
+                                        std::move(begun));
     engine.sessions().open(std::move(saver), client_id, redis::InternalClient::sees_stored);
   });
 }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/progress.h"
 

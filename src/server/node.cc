@@ -216,7 +216,7 @@ void NodeImpl::open_history() {
       ClusterHistory::Parts{
           *loop_, workers_.sync_thread(), data_.state_files(), *random_, *cluster_,
           std::move(sample),
-          [this] { backup_feed_.update(*cluster_, history_->events(), shards_[0]->engine()); }},
+          [this] { backup_feed_.update(*cluster_, history_->events(), *shards_[0]); }},
       data_.path("events"));
 }
 
@@ -436,7 +436,7 @@ void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   history_->view_changed();
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();
-  backup_feed_.update(*cluster_, history_->events(), shards_[0]->engine());
+  backup_feed_.update(*cluster_, history_->events(), *shards_[0]);
   for (auto& shard : shards_) shard->set_view(replies);
   loop_->post([this] {
     publish_own_settings();

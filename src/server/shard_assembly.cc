@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_key_patterns.h"
-#include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/commands/admin/sentinel.h"
@@ -47,6 +47,8 @@
 namespace quorate::server {
 namespace {
 
+using redis::ShardEngine;
+
 // Constructs a service and registers it with the engine.
 template <class Service, class... Arguments>
 void make_service(std::unique_ptr<Service>& owner, Service*& entry, Arguments&&... arguments) {
@@ -54,50 +56,16 @@ void make_service(std::unique_ptr<Service>& owner, Service*& entry, Arguments&&.
   entry = owner.get();
 }
 
+redis::ShardRegions& regions_of(ShardEngine& engine) { return *engine.regions(); }
+
 }  // namespace
 
 ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
                              redis::EngineSettings settings)
     : engine_(parts, shard, std::move(settings)) {
-  redis::ShardEngine::Services& services = engine_.services();
-  make_service(users_, services.users, parts.commands);
-  make_service(acl_log_, services.acl_log);
-  make_service(key_waits_, services.key_waits, parts.commands.types(), parts.scheduler.keys(),
-               parts.loop);
-  make_service(scripts_, services.scripts, parts.control.info().redis_version, parts.random);
-  make_service(times_, services.times, engine_, scripts_->client());
-  make_service(functions_, services.functions, engine_);
-  make_service(subscriptions_, services.subscriptions, engine_);
-  make_service(outbox_, services.outbox, engine_);
-  const auto to_regions = [this](const redis::PubsubMessage& message) {
-    const bool is_shard_channel = message.topic() == redis::Topic::shard_channel;
-    if (regions_ != nullptr) regions_->publish(is_shard_channel, message.channel, message.text);
-  };
-  make_service(effects_, services.effects, engine_, to_regions);
-  make_service(key_events_, services.key_events, engine_);
-  make_service(tracking_, services.tracking, engine_);
-  make_service(tracking_feed_, services.tracking_feed, engine_);
-  make_service(redirect_targets_, services.redirect_targets, engine_);
-  make_service(change_feeds_, services.change_feeds, engine_);
-  if (shard == 0) make_service(outgoing_, services.outgoing, engine_);
-  make_service(runner_, services.runner, engine_, static_cast<Notifier&>(*this));
-  make_service(relay_, services.relay, parts.loop, sizeof(redis::Session));
-  make_service(sessions_, services.sessions, engine_, [this](uint64_t client_id) {
-    engine_.engine(0).post(
-        [client_id](redis::ShardEngine& first) { first.outgoing().left(client_id); });
-  });
-  services.clients = sessions_.get();
-  make_service(batch_order_, services.batch_order);
-  make_service(
-      snapshots_, services.snapshots, engine_,
-      [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
-      [this](const object::Key& key) { change_feeds_->note_details(key); },
-      [this](const auto& node) { return change_feeds_->flush(node); });
-  make_service(search_, services.search, engine_);
-  make_service(key_mover_, services.key_mover, engine_);
-  make_service(rule_changes_, services.rule_changes, engine_,
-               [this] { return redis::drain_for_new_rules(engine_, *sessions_); });
-  make_service(spanning_writes_, services.spanning_writes, engine_.statistics());
+  make_listeners();
+  make_runner();
+  make_sessions();
   tombstones_ = std::make_unique<TombstoneBackpressure>(parts.loop, engine_.store());
 
   apply_key_event_classes();
@@ -109,6 +77,71 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   engine_.store().syncs().on_synced([this] { engine_.scheduler().release_waiters(); });
 }
 
+void ShardAssembly::make_listeners() {
+  ShardEngine::DispatchServices& dispatch = engine_.dispatch_services();
+  const auto tracking = engine_.sharded<&ShardEngine::tracking>();
+  make_service(key_waits_, dispatch.key_waits, engine_.commands().types(),
+               engine_.scheduler().keys(), engine_.loop());
+  make_service(subscriptions_, dispatch.subscriptions, engine_,
+               engine_.sharded<&ShardEngine::subscriptions>());
+  make_service(outbox_, dispatch.outbox, engine_, engine_.sharded<&ShardEngine::outbox>());
+  const auto to_regions = [this](const redis::PubsubMessage& message) {
+    const bool is_shard_channel = message.topic() == redis::Topic::shard_channel;
+    if (regions_ != nullptr) regions_->publish(is_shard_channel, message.channel, message.text);
+  };
+  make_service(effects_, dispatch.effects, engine_, *subscriptions_, *outbox_, to_regions);
+  key_events_ = std::make_unique<redis::KeyEvents>(engine_, *subscriptions_, *effects_);
+  make_service(tracking_feed_, dispatch.tracking_feed, engine_, tracking);
+  make_service(redirect_targets_, engine_.services().redirect_targets, engine_, tracking);
+  make_service(tracking_, dispatch.tracking, engine_,
+               engine_.sharded<&ShardEngine::tracking_feed>(), *redirect_targets_);
+}
+
+void ShardAssembly::make_runner() {
+  ShardEngine::Services& services = engine_.services();
+  ShardEngine::DispatchServices& dispatch = engine_.dispatch_services();
+  make_service(users_, services.users, engine_.commands());
+  make_service(access_, services.access, engine_, *users_, engine_.sharded<&ShardEngine::access>());
+  make_service(scripts_, services.scripts, engine_.control().info().redis_version,
+               engine_.random());
+  make_service(times_, services.times, engine_, scripts_->client());
+  make_service(functions_, services.functions, *scripts_, *times_);
+  make_service(runner_, dispatch.runner, engine_, *times_, *key_events_,
+               static_cast<Notifier&>(*this));
+  make_service(batch_order_, dispatch.batch_order);
+  make_service(spanning_writes_, services.spanning_writes, engine_.statistics());
+  make_service(key_mover_, services.key_mover, engine_,
+               [this] { return rule_changes_->sync_members(); });
+  make_service(rule_changes_, services.rule_changes, engine_, *key_mover_,
+               engine_.sharded<&ShardEngine::rule_changes>(),
+               [this] { return redis::drain_for_new_rules(engine_, *sessions_); });
+  automatic_rules_ =
+      std::make_unique<redis::AutomaticRules>(engine_, *spanning_writes_, *rule_changes_);
+}
+
+void ShardAssembly::make_sessions() {
+  ShardEngine::Services& services = engine_.services();
+  make_service(change_feeds_, services.change_feeds, engine_);
+  make_service(
+      snapshots_, services.snapshots, engine_, engine_.sharded<&ShardEngine::snapshots>(),
+      [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
+      [this](const object::Key& key) { change_feeds_->note_details(key); },
+      [this](const auto& node) { return change_feeds_->flush(node); });
+  if (engine_.shard() == 0) {
+    make_service(outgoing_, services.outgoing, engine_,
+                 engine_.sharded<&ShardEngine::change_feeds>(), *functions_, *snapshots_,
+                 engine_.sharded<&ShardEngine::sessions>());
+  }
+  make_service(relay_, services.relay, engine_.loop(), sizeof(redis::Session));
+  make_service(sessions_, services.sessions, engine_, [this](uint64_t client_id) {
+    engine_.handle(0).post([client_id](ShardEngine& first) { first.outgoing().left(client_id); });
+  });
+  engine_.set_clients(*sessions_);
+  make_service(search_, services.search,
+               redis::ShardSearch::Parts{engine_, *users_, *sessions_,
+                                         engine_.sharded<&ShardEngine::search>()});
+}
+
 ShardAssembly::~ShardAssembly() { engine_.cancel_waiting_work(); }
 
 void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
@@ -116,23 +149,26 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   engine_.set_shard_cluster(&cluster);
   cluster::PeerCalls& calls = cluster.calls();
   cluster.terms().set_observer(*effects_);
-  outbox_->serve_peers();
+  outbox_->serve_peers(*subscriptions_, engine_.sharded<&ShardEngine::tracking>());
   sessions_->serve_peers(calls);
   redis::serve_slot_requests(engine_, calls);
   redis::serve_node_requests(engine_, calls);
   redis::serve_shared_definitions(engine_, calls);
-  redis::serve_stream_requests(engine_, calls);
+  redis::serve_stream_requests(engine_, engine_.sharded<&ShardEngine::outgoing>(), calls);
   tracking_feed_->serve(calls);
   redirect_targets_->serve(calls);
   change_feeds_->serve(calls);
   snapshots_->serve(calls);
   rule_changes_->serve(calls);
-  make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
-  make_service(participant_, engine_.services().participant, engine_);
+  make_service(peer_key_waits_, engine_.dispatch_services().peer_key_waits, engine_, *key_waits_,
+               calls);
+  make_service(participant_, engine_.dispatch_services().participant, engine_);
   participant_->serve(calls);
   cluster.before_handover([this] { return participant_->before_handover(); });
-  make_service(regions_, engine_.services().regions, engine_, std::move(connector));
-  merged_samples_ = std::make_unique<redis::MergedSamples>(engine_);
+  make_service(regions_, engine_.services().regions, engine_,
+               redis::ShardRegions::Parts{*key_events_, *sessions_, engine_.sharded<&regions_of>()},
+               std::move(connector));
+  merged_samples_ = std::make_unique<redis::MergedSamples>(engine_, *sessions_);
 }
 
 // ---- views and settings
@@ -141,7 +177,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   const auto before = engine_.exchange_cluster(std::move(cluster));
   has_view_ = true;
   const cluster::ClusterView& view = engine_.cluster().view();
-  if (before != nullptr) redis::publish_master_switch(engine_, before->view());
+  if (before != nullptr) redis::publish_master_switch(engine_, *subscriptions_, before->view());
   const bool was_alone = before == nullptr || before->view().alone();
   // The waiting requests of a node that was removed would run on what is left of its keys.
   if (!was_alone && view.alone() && view.yet_to_join()) sessions_->close_all();
@@ -226,7 +262,7 @@ void ShardAssembly::check_colocation() {
   coordinator::ShardCluster* const cluster = engine_.shard_cluster();
   if (!has_view_ || (cluster != nullptr && cluster->view() == nullptr)) return;
   rule_changes_->check();
-  automatic_rules_.check();
+  automatic_rules_->check();
 }
 
 // ---- turns

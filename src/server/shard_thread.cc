@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
@@ -59,7 +58,7 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
 
 void ShardThread::make_master_link(const Shared& shared, const std::string& directory) {
   master_link_ = redis::MasterLink::make(
-      {engine(), shared.files, directory,
+      {engine(), engine().sessions(), shared.files, directory,
        [] { return runtime::make_worker_thread("master-keys", runtime::Priority::background); },
        [this](bool tls) { return connector_to_master(tls); }, shared.publish_master_link});
 }
@@ -268,7 +267,7 @@ void ShardThread::join() {
 
 void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key) {
   std::vector<coordinator::ShardScheduler*> schedulers;
-  std::vector<redis::ShardEngine*> engines;
+  std::vector<redis::ShardEnv*> engines;
   for (const auto& shard : shards) {
     schedulers.push_back(&shard->scheduler());
     engines.push_back(&shard->engine());

@@ -8,7 +8,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -48,7 +48,7 @@ std::string_view user_name_of(const ClientState& client) {
 
 // The line always has fd=-1, because a Stream has no file descriptor. Redis shows the same for a
 // client without one.
-std::string client_line(const ShardEngine& engine, const Session& session, uint64_t now_ms) {
+std::string client_line(const ShardEnv& env, const Session& session, uint64_t now_ms) {
   const ClientState& client = session.client();
   const auto seconds_since = [&](uint64_t ms) { return now_ms > ms ? (now_ms - ms) / 1000 : 0; };
   std::string line;
@@ -56,7 +56,7 @@ std::string client_line(const ShardEngine& engine, const Session& session, uint6
   fmt::format_to(to, "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={}",
                  client.id, client.peer_address, client.local_address, client.name,
                  seconds_since(client.connected_ms), seconds_since(client.last_command_ms),
-                 client_flags(session), engine.databases().shown(client.db));
+                 client_flags(session), env.databases().shown(client.db));
   for (const auto& [name, topic] : {std::pair("sub", Topic::channel),
                                     {"psub", Topic::pattern},
                                     {"ssub", Topic::shard_channel}}) {

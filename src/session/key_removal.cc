@@ -13,11 +13,12 @@ namespace {
 
 class KeyRemoval final : public LocalClient {
  public:
-  KeyRemoval(ShardEngine& engine, KeyListing listing, KeysRemoved done)
-      : LocalClient(engine.loop(), "key-removal:0"),
-        engine_(engine),
+  KeyRemoval(ShardEnv& env, const AclUsers& users, KeyListing listing, KeysRemoved done)
+      : LocalClient(env.loop(), "key-removal:0"),
+        env_(env),
+        users_(users),
         listing_(std::move(listing)),
-        db_(database_for_acl(engine, listing_.db)),
+        db_(database_for_acl(env, listing_.db)),
         done_(std::move(done)) {}
 
  private:
@@ -44,9 +45,9 @@ class KeyRemoval final : public LocalClient {
 
   void add(std::string_view key) {
     const std::string_view args[] = {"UNLINK", key};
-    const Request unlink{.spec = engine_.commands().find(args), .args = args, .keys = {}};
+    const Request unlink{.spec = env_.commands().find(args), .args = args, .keys = {}};
     if (listing_.restricted_as != 0) {
-      const auto user = engine_.users().find(listing_.restricted_as);
+      const auto user = users_.find(listing_.restricted_as);
       const auto denial = user == nullptr ? AclDenial() : user->denial(*unlink.spec, args, db_);
       if (denial && denial->reason == AclDenial::Reason::command) {
         error_ = "NOPERM No permissions to run the 'unlink' command";
@@ -57,7 +58,7 @@ class KeyRemoval final : public LocalClient {
       }
       if (denial) return;
     }
-    error_ = owner_refusal(unlink, engine_);
+    error_ = owner_refusal(unlink, env_);
     keys_.emplace_back(key);
   }
 
@@ -74,7 +75,8 @@ class KeyRemoval final : public LocalClient {
     std::exchange(done_, nullptr)(std::unexpected("ERR the removal of the keys was interrupted"));
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const AclUsers& users_;
   KeyListing listing_;
   const SelectedDatabase db_;
   KeysRemoved done_;
@@ -85,9 +87,10 @@ class KeyRemoval final : public LocalClient {
 
 }  // namespace
 
-void remove_listed_keys(ShardEngine& engine, KeyListing listing, KeysRemoved done) {
-  engine.sessions().open_internal(
-      std::make_unique<KeyRemoval>(engine, std::move(listing), std::move(done)));
+void remove_listed_keys(ShardEnv& env, SessionTable& sessions, const AclUsers& users,
+                        KeyListing listing, KeysRemoved done) {
+  sessions.open_internal(
+      std::make_unique<KeyRemoval>(env, users, std::move(listing), std::move(done)));
 }
 
 }  // namespace quorate::redis

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/tracking.h"
@@ -13,8 +14,8 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/database_move.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/promotion.h"
-#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {
@@ -53,32 +54,32 @@ void MultiExec::queue(const Request& request) {
   } else if (!may_be_queued(*request.spec)) {
     transaction.failed = true;
     reply.error("ERR Command not allowed inside a transaction");
-  } else if (engine_.cluster().view().promotion() == cluster::Promotion::written &&
+  } else if (env_.cluster().view().promotion() == cluster::Promotion::written &&
              is_demotion_by_sentinel(client_, *request.spec, request.args)) {
     // A Sentinel's demotion is refused when it is queued, so that EXEC aborts. Otherwise the other
     // commands of that transaction would run, and disconnect all clients.
     transaction.failed = true;
     reply.error(refuse_demotion(client_));
-  } else if (request.spec->has(command_flag::kWrite) && !engine_.clustered() &&
-             engine_.runner().refuses_write(request, reply)) {
+  } else if (request.spec->has(command_flag::kWrite) && !env_.clustered() &&
+             env_.runner().refuses_write(request, reply)) {
     transaction.failed = true;
   } else {
     transaction.commands.add(request);
     reply.raw(reply::kQueued);
     if (request.spec->code == CommandCode::select) {  // The keys of later commands depend on it.
-      client_.db = selected_database(engine_, client_, request.args[1]).value_or(client_.db);
+      client_.db = selected_database(env_, client_, request.args[1]).value_or(client_.db);
     }
   }
 }
 
-bool MultiExec::seal() {
+bool MultiExec::seal(AccessControl& access) {
   if (client_.transaction->failed) {
     end("EXECABORT Transaction discarded because of previous errors.");
     return false;
   }
   client_.transaction->commands.seal();
   client_.db = client_.transaction->db;
-  const std::string denial = denial_of_queued();
+  const std::string denial = denial_of_queued(access);
   if (!denial.empty()) end("EXECABORT Transaction discarded because of: " + denial);
   return denial.empty();
 }
@@ -87,47 +88,48 @@ MultiExec::Locks MultiExec::locks_for(const ExecRequest& whole) const {
   // A script may use keys that it does not declare. In two cases these are all in one slot: a
   // cluster stores each database other than 0 in one slot, and `cluster-enabled yes` confines a
   // script to one slot. The second rule does not bind the scripts that a Redis master propagates.
-  const bool colocated = engine_.clustered() && !client_.is_internal &&
-                         (client_.db != 0 || engine_.settings().redirects);
+  const bool colocated =
+      env_.clustered() && !client_.is_internal && (client_.db != 0 || env_.settings().redirects);
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
   // A routed EXEC needs no locks for its scripts, because the leader of the named keys first tries
   // them without locks, and undoes them if that fails (speculation.h).
-  const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
+  const bool is_routed = env_.clustered() && !whole.request().keys.empty();
   // That attempt is not allowed in two cases. If the client watches a missing key, an undone
   // attempt that created the key would count as a change. If the client is internal, the routed
   // script would lose that mark, and a replica would refuse the writes of its master's script.
   const bool cannot_speculate =
-      engine_.clustered() && whole.request().has_scripts &&
+      env_.clustered() && whole.request().has_scripts &&
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));
   if (!whole.is_about_all() && !cannot_speculate && (!uses_any_keys || is_routed))
     return Locks::none;
-  const bool locks_any_keys = uses_any_keys || whole.locks_matches() ||
-                              engine_.placement().is_changing() || !engine_.clustered();
+  const bool locks_any_keys =
+      uses_any_keys || whole.locks_matches() || env_.placement().is_changing() || !env_.clustered();
   return locks_any_keys ? Locks::any_keys : Locks::named_keys;
 }
 
-void MultiExec::note_started(const ExecRequest& whole, const Request& exec) {
-  if (whole.may_write()) engine_.spanning_writes().note(whole.request());
+void MultiExec::note_started(const ExecRequest& whole, const Request& exec,
+                             SpanningWrites& spanning_writes) {
+  if (whole.may_write()) spanning_writes.note(whole.request());
   const RequestCopies& commands = client_.transaction->commands;
   for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
     Request command = commands.request(i);
     command.origin = exec.origin;
-    engine_.tracking().remember(client_, command);
+    env_.tracking().remember(client_, command);
   }
   end({});
 }
 
 // Returns the error for the first queued command that may no longer run, or an empty string. The
 // role and the permissions may have changed since the commands were queued.
-std::string MultiExec::denial_of_queued() {
+std::string MultiExec::denial_of_queued(AccessControl& access) {
   const RequestCopies& queued = client_.transaction->commands;
   std::string denial;
-  const bool may_refuse = engine_.role().refuses_some() && !client_.is_internal;
+  const bool may_refuse = env_.role().refuses_some() && !client_.is_internal;
   for (size_t i = 0; may_refuse && i < queued.size() && denial.empty(); ++i) {
-    denial = engine_.role().refusal_of(*queued.request(i).spec);
+    denial = env_.role().refusal_of(*queued.request(i).spec);
   }
   for (size_t i = 0; client_.restricted_as != 0 && i < queued.size() && denial.empty(); ++i) {
-    denial = denial_of(engine_, client_, queued.request(i));
+    denial = access.denial_of(client_, queued.request(i));
   }
   return denial;
 }
@@ -147,7 +149,7 @@ void MultiExec::swap_databases(const DatabaseMove& move) {
 void MultiExec::end(const std::string& error) {
   if (!error.empty()) {
     connection_.reply_error(error);
-    engine_.statistics().count_error(error);
+    env_.statistics().count_error(error);
     client_.db = client_.transaction->db;
   }
   client_.transaction = nullptr;

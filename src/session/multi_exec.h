@@ -10,39 +10,43 @@
 
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/engine/database_move.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/connection/connection.h"
 
 namespace quorate::redis {
+
+class AccessControl;
+class SpanningWrites;
 
 class MultiExec {
  public:
   // REQUIRES, of all functions but swap_databases(): the client is in a transaction.
   explicit MultiExec(Connection& connection)
-      : connection_(connection), engine_(connection.engine()), client_(connection.client()) {}
+      : connection_(connection), env_(connection.env()), client_(connection.client()) {}
 
   // Fails the transaction because a request has not passed its checks.
   void refuse(const Request& request, std::string_view refusal);
   // Queues a request other than EXEC, or runs it if it is not to be queued.
   void queue(const Request& request);
   // Closes the queue for EXEC. Returns false if that has ended the transaction with an error.
-  bool seal();
+  bool seal(AccessControl& access);
   // The locks that an EXEC takes as a distributed transaction. With `none` it is routed like a
   // single command instead. With `any_keys` it may also use keys that its commands do not name.
   enum class Locks : uint8_t { none, named_keys, any_keys };
   Locks locks_for(const ExecRequest& whole) const;
   // Leaves the MULTI state once the queued commands have started. `whole` is the one request that
   // combines them, and `exec` is the client's EXEC.
-  void note_started(const ExecRequest& whole, const Request& exec);
+  void note_started(const ExecRequest& whole, const Request& exec, SpanningWrites& spanning_writes);
   // Ends the transaction, and replies with `error` unless it is empty.
   void end(const std::string& error);
   // Updates the database numbers of the watched keys and the queued commands after SWAPDB.
   void swap_databases(const DatabaseMove& move);
 
  private:
-  std::string denial_of_queued();
+  std::string denial_of_queued(AccessControl& access);
 
   Connection& connection_;
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   ClientState& client_;
 };
 

@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "session/blocking/blocking_pop.h"
 
@@ -29,7 +29,7 @@ struct BegunRequests {
 };
 using HaveEnded = std::function<bool(const Session&, const BegunRequests&)>;
 
-runtime::Async<bool> drain_requests(ShardEngine& engine, const SessionTable& sessions,
+runtime::Async<bool> drain_requests(ShardEnv& env, const SessionTable& sessions,
                                     HaveEnded have_ended, uint64_t timeout_us) {
   std::vector<BegunRequests> open;
   for (const auto& [id, session] : sessions) {
@@ -45,7 +45,7 @@ runtime::Async<bool> drain_requests(ShardEngine& engine, const SessionTable& ses
     std::erase_if(open, are_done);
     return open.empty();
   };
-  co_return co_await engine.conditions().until(all_are_done, timeout_us);
+  co_return co_await env.conditions().until(all_are_done, timeout_us);
 }
 
 bool watches_moving_key(const KeyPlacement& placement, const Session& session) {
@@ -61,7 +61,7 @@ bool watches_moving_key(const KeyPlacement& placement, const Session& session) {
 
 // A session may still have a write in flight if a reply is pending, or if it is blocked in a
 // command that may write.
-runtime::Async<bool> drain_writes(ShardEngine& engine, SessionTable& sessions) {
+runtime::Async<bool> drain_writes(ShardEnv& env, SessionTable& sessions) {
   const auto have_ended = [&pause = sessions.pause()](const Session& session,
                                                       const BegunRequests& requests) {
     if (!pause.is_by_command() || session.client().is_internal || session.has_paused_retries())
@@ -71,17 +71,17 @@ runtime::Async<bool> drain_writes(ShardEngine& engine, SessionTable& sessions) {
     const CommandSpec* const last = session.client().last_command;
     return !session.is_blocked() || session.is_paused() || last == nullptr || !last->may_write();
   };
-  return drain_requests(engine, sessions, have_ended, kWriteDrainUs);
+  return drain_requests(env, sessions, have_ended, kWriteDrainUs);
 }
 
-runtime::Async<bool> drain_for_new_rules(ShardEngine& engine, SessionTable& sessions) {
-  KeyPlacement& placement = engine.placement();
+runtime::Async<bool> drain_for_new_rules(ShardEnv& env, SessionTable& sessions) {
+  KeyPlacement& placement = env.placement();
   const uint64_t version = placement.state().version();
   const auto has_no_watcher = [&] {
     return std::ranges::none_of(
         sessions, [&](const auto& of) { return watches_moving_key(placement, *of.second); });
   };
-  co_await engine.conditions().until(has_no_watcher, kWatchGraceUs);
+  co_await env.conditions().until(has_no_watcher, kWatchGraceUs);
   if (version != placement.state().version()) co_return false;
   placement.advance_to(KeyPlacement::Phase::closed);
   sessions.for_each_blocking_pop(&BlockingPop::leave_moving_keys);
@@ -95,7 +95,7 @@ runtime::Async<bool> drain_for_new_rules(ShardEngine& engine, SessionTable& sess
            !client.last_command->uses_data() || sessions.gate().holds(client.id) ||
            session.is_paused();
   };
-  co_return co_await drain_requests(engine, sessions, have_ended, kRequestDrainUs);
+  co_return co_await drain_requests(env, sessions, have_ended, kRequestDrainUs);
 }
 
 }  // namespace quorate::redis

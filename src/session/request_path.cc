@@ -8,7 +8,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 #include "session/blocking/blocking_pop.h"
 #include "session/connection/client_user.h"
@@ -19,7 +19,7 @@ namespace quorate::redis {
 
 RequestPath::RequestPath(Connection& connection, const Services& services)
     : connection_(connection),
-      engine_(connection.engine()),
+      env_(connection.env()),
       client_(connection.client()),
       services_(services) {}
 
@@ -37,7 +37,7 @@ uint64_t RequestPath::tracking_origin(const Request& request) const {
       has_scripts = has_scripts || runs_script(spec);
     }
   }
-  return is_wanted && has_scripts ? engine_.tracking().origin_of_script(client_) : client_.origin;
+  return is_wanted && has_scripts ? env_.tracking().origin_of_script(client_) : client_.origin;
 }
 
 Dispatch RequestPath::run(const Request& request) {
@@ -46,11 +46,11 @@ Dispatch RequestPath::run(const Request& request) {
     return run_in_multi(request);
   if (!check(request, connection_.replies().tail())) return Dispatch::go_on;
   if (!passes_pause(request, request.spec->may_write())) return Dispatch::stop;
-  if (engine_.placement().is_changing()) [[unlikely]] {
+  if (env_.placement().is_changing()) [[unlikely]] {
     if (const auto next = services_.gate.intercept(connection_, request)) return *next;
   }
   const Dispatch next = start(request);
-  if (request.keys.size() > 1 && next != Dispatch::stop) engine_.spanning_writes().note(request);
+  if (request.keys.size() > 1 && next != Dispatch::stop) services_.spanning_writes.note(request);
   return next;
 }
 
@@ -68,9 +68,9 @@ bool RequestPath::is_ready_to_check(const Request& request) {
     services_.definitions.hold(connection_);
     return false;
   }
-  if (client_.tracking != nullptr && !engine_.tracking().covers(request)) [[unlikely]] {
+  if (client_.tracking != nullptr && !env_.tracking().covers(request)) [[unlikely]] {
     connection_.block();
-    engine_.tracking().cover_all([self = connection_.shared_from_this()] { self->unblock(); });
+    env_.tracking().cover_all([self = connection_.shared_from_this()] { self->unblock(); });
     return false;
   }
   return true;
@@ -80,10 +80,10 @@ bool RequestPath::is_ready_to_check(const Request& request) {
 bool RequestPath::check(const Request& request, OutputBuffer& out) {
   if (request.spec != nullptr && request.spec->arity_fits(request.args.size()) &&
       client_.restricted_as == 0 && !request.spec->has(command_flag::kProtected) &&
-      !engine_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
+      !env_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
     return true;
   }
-  return passes_checks(engine_, client_, request, out);
+  return passes_checks(env_, services_.access, client_, request, out);
 }
 
 // ---- admit
@@ -121,18 +121,19 @@ Dispatch RequestPath::start(const Request& request) {
   if (connection_.has_too_much_in_flight()) return Dispatch::stop;
   if (request.keys.empty()) return run_keyless(connection_, router_, request);
   if (is_sort(spec)) [[unlikely]] {
-    if (const SortScript script(request, engine_); script) return start(script.request());
+    if (const SortScript script(request, env_); script) return start(script.request());
   }
   if (spec.pops_first || spec.has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
     if (!spec.has(command_flag::kMigrates)) {
-      return BlockingPop::dispatch(
-          {connection_, router_, services_.pause, services_.parking, blocking_pop_}, request);
+      return BlockingPop::dispatch({connection_, router_, services_.pause, services_.access,
+                                    services_.key_mover, services_.parking, blocking_pop_},
+                                   request);
     }
     Request without_keys = request;
     without_keys.keys = {};
     return run_keyless(connection_, router_, without_keys);
   }
-  if (engine_.clustered()) [[unlikely]]
+  if (env_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
   return router_.run_on_lone_node(request);
 }
@@ -147,7 +148,7 @@ Dispatch RequestPath::run_in_multi(const Request& request) {
     MultiExec(connection_).queue(request);
   } else {
     if (exec(request) == Dispatch::stop) return Dispatch::stop;
-    ++engine_.statistics().calls[request.spec->id];
+    ++env_.statistics().calls[request.spec->id];
   }
   return Dispatch::go_on;
 }
@@ -155,10 +156,10 @@ Dispatch RequestPath::run_in_multi(const Request& request) {
 // The queued commands are admitted and started as one request.
 Dispatch RequestPath::exec(const Request& request) {
   MultiExec multi(connection_);
-  if (!multi.seal()) return Dispatch::go_on;
-  const ExecRequest whole(client_, request, engine_);
+  if (!multi.seal(services_.access)) return Dispatch::go_on;
+  const ExecRequest whole(client_, request, env_);
   if (!passes_pause(request, whole.may_write())) return Dispatch::stop;
-  if (engine_.placement().is_changing()) {
+  if (env_.placement().is_changing()) {
     const bool uses_any_keys = whole.request().has_scripts || whole.is_about_all();
     const auto next = services_.gate.intercept(connection_, whole.request(), uses_any_keys);
     if (next == Dispatch::go_on) multi.end({});
@@ -170,7 +171,7 @@ Dispatch RequestPath::exec(const Request& request) {
   } else if (start(whole.request()) == Dispatch::stop) {
     return Dispatch::stop;
   }
-  multi.note_started(whole, request);
+  multi.note_started(whole, request, services_.spanning_writes);
   return Dispatch::go_on;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/listeners/monitor.h"
@@ -12,7 +13,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/database_move.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/runtime/assert.h"
 
@@ -37,35 +38,34 @@ constexpr int64_t kRequestArgumentsMax = int64_t{1} << 23;
 
 // Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
 // BatchRun prefetches the keys that are used elsewhere.
-inline bool may_run_here(ShardEngine& engine, const CommandSpec& spec, const object::Key& key) {
-  if (engine.shards() != 1 && !engine.store().shape().owns(key.slot)) return false;
-  if (!engine.clustered()) return true;
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+inline bool may_run_here(ShardEnv& env, const CommandSpec& spec, const object::Key& key) {
+  if (env.shards() != 1 && !env.store().shape().owns(key.slot)) return false;
+  if (!env.clustered()) return true;
+  coordinator::ShardCluster& cluster = *env.shard_cluster();
   return (!spec.may_write() && cluster.replica_reads().leases().usable()) ||
          cluster.view()->self_leads(key.slot);
 }
 
 }  // namespace
 
-Session::Session(ShardEngine& engine, const Services& services,
-                 std::unique_ptr<runtime::Stream> from, uint64_t client_id,
-                 InternalClient internal_client)
-    : Connection(engine, services.connections, std::move(from)), services_(services) {
+Session::Session(DispatchEnv& env, const Services& services, std::unique_ptr<runtime::Stream> from,
+                 uint64_t client_id, InternalClient internal_client)
+    : Connection(env, services.connections, std::move(from)), services_(services) {
   client().id = client_id;
   client().peer_address = stream().peer_address();
   client().local_address = stream().local_address();
   client().encrypted = stream().is_encrypted();
-  client().connected_ms = client().last_command_ms = engine.loop().clock().wall_ms();
+  client().connected_ms = client().last_command_ms = env.loop().clock().wall_ms();
   client().is_internal = internal_client != InternalClient::no;
   client().sees_stored = internal_client == InternalClient::sees_stored;
-  if (!client().is_internal) engine.users().begin(client());
-  if (!client().sees_stored) client().db = engine.databases().stored(uint16_t{0});
+  if (!client().is_internal) services.path.access.users().begin(client());
+  if (!client().sees_stored) client().db = env.databases().stored(uint16_t{0});
 }
 
 void Session::start() {
   update_limits();
-  if (engine().settings().users_by_certificate)
-    log_in_by_certificate(engine(), client(), stream().peer_name());
+  if (env().settings().users_by_certificate)
+    log_in_by_certificate(env(), services_.path.access, client(), stream().peer_name());
   stream().start(*this);
 }
 
@@ -75,7 +75,7 @@ void Session::drain() {
 
 void Session::refresh_user(bool reauthenticate) {
   if (client().user == nullptr) return;
-  const AclUsers& users = engine().users();
+  const AclUsers& users = services_.path.access.users();
   const auto user = users.find(client().user->name());
   if (user == client().user) return;
   if (user == nullptr) {
@@ -86,8 +86,7 @@ void Session::refresh_user(bool reauthenticate) {
   client().authenticated = client().authenticated && !reauthenticate;
   users.follow(client(), user);
   if (client().topics != nullptr && !may_keep_topics(*user, *client().topics)) return close();
-  if (watches_all_databases(client()) &&
-      !user->may_use_all_databases(engine().settings().databases))
+  if (watches_all_databases(client()) && !user->may_use_all_databases(env().settings().databases))
     return close();
   if (blocking_pop() != nullptr) blocking_pop()->check_permissions();
 }
@@ -139,7 +138,7 @@ void Session::release_idle_memory() {
 
 void Session::update_limits() {
   parser_.limits().bulk_bytes_max =
-      client().is_internal ? INT64_MAX : engine().settings().bulk_bytes_max;
+      client().is_internal ? INT64_MAX : env().settings().bulk_bytes_max;
   if (!client().is_internal) parser_.limits().args_max = kRequestArgumentsMax;
   limits().update();
 }
@@ -171,11 +170,11 @@ std::span<char> Session::read_buffer() {
 void Session::on_read(size_t size) {
   if (is_closed() || reading_ == Reading::ended || client().close_after_reply) return;
   if (!client().is_internal) {
-    engine().statistics().input_bytes += size;
+    env().statistics().input_bytes += size;
     client().input_bytes += size;
-    ++engine().statistics().reads;
+    ++env().statistics().reads;
   }
-  client().last_command_ms = engine().loop().clock().wall_ms();
+  client().last_command_ms = env().loop().clock().wall_ms();
   if (last_read_ != LastRead::own_buffer) {
     last_read_ = LastRead::collected;
     return services_.turn_input.add(*this, size);
@@ -189,7 +188,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
   if (is_blocked()) return 0;
   parser_.limits().authenticated = client().authenticated;
   using For = storage::ShardStore::For;
-  const storage::ShardStore& store = engine().store();
+  const storage::ShardStore& store = env().store();
   size_t at = 0;
   while (!batch.full() && at < input.size()) {
     if (parser_.parse(input.substr(at)) != ParseStatus::complete) break;
@@ -198,15 +197,15 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
     const Args args = parser_.args();
     if (args.empty()) continue;
     std::string_view name = args[0];
-    const CommandSpec* spec = client().is_internal ? engine().commands().find(args) : nullptr;
-    if (spec == nullptr) spec = engine().commands().find_for_client(args, name);
+    const CommandSpec* spec = client().is_internal ? env().commands().find(args) : nullptr;
+    if (spec == nullptr) spec = env().commands().find_for_client(args, name);
     RequestBatch::Item& item = batch.add(spec, name, args, at);
     if (spec == nullptr || !spec->arity_fits(args.size())) break;
     KeyIndexes indexes;
     item.bad_keys = !keys_of(*spec, args, indexes);
     for (size_t i = 0; i < indexes.size(); ++i) {
-      const object::Key key = engine().key_at(*spec, args, indexes, i, client().db);
-      item.prefetched = (i == 0 || item.prefetched) && may_run_here(engine(), *spec, key);
+      const object::Key key = env().key_at(*spec, args, indexes, i, client().db);
+      item.prefetched = (i == 0 || item.prefetched) && may_run_here(env(), *spec, key);
       if (item.prefetched) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
       batch.add_key(item, key);
     }
@@ -219,11 +218,11 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
   if (limits().exceeded()) return parsed;
   size_t done = first == end ? parsed : 0;
-  if (engine().clustered()) {
-    engine().shard_cluster()->admission().on_requests_arrived();
+  if (env().clustered()) {
+    env().shard_cluster()->admission().on_requests_arrived();
     services_.path.definitions.check();
   }
-  const size_t writes_end = engine().clustered() ? batch.end_of_writes(first, end) : first;
+  const size_t writes_end = env().clustered() ? batch.end_of_writes(first, end) : first;
   begin_requests();
   for (size_t i = first; i < end; ++i) {
     const RequestBatch::Item& item = batch.item(i);
@@ -236,16 +235,17 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
     if (i + 1 < end && !client().reads_replicas) {
       request.successors = i + 1 < writes_end ? Successors::writes : Successors::reads;
     }
-    if (is_monitored(engine()) && !std::exchange(shown_to_monitor_, false)) [[unlikely]]
-      show_request(engine(), request, client());
+    if (is_monitored(env().subscriptions()) && !std::exchange(shown_to_monitor_, false))
+        [[unlikely]]
+      show_request(env(), env().subscriptions(), request, client());
     if (client().replies != Replies::all) [[unlikely]]
       replies().set_muted(!replies_anyway(request.spec, client().replies));
     if (item.bad_keys && client().transaction == nullptr) {
       path_.run_malformed(request);
     } else if (path_.run(request) == Dispatch::stop) {
-      while (is_blocked() && ++i < end) engine().key_mover().expect(batch.keys(batch.item(i)));
+      while (is_blocked() && ++i < end) services_.path.key_mover.expect(batch.keys(batch.item(i)));
       backlog_ = Backlog::stopped;
-      shown_to_monitor_ = is_monitored(engine());
+      shown_to_monitor_ = is_monitored(env().subscriptions());
       replies().set_muted(false);
       break;
     }
@@ -254,13 +254,13 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
       if (client().replies == Replies::all_but_next) client().replies = Replies::all;
     }
     const size_t request_bytes = item.input_end - done;
-    const auto large = static_cast<uint64_t>(engine().settings().large_request_bytes);
+    const auto large = static_cast<uint64_t>(env().settings().large_request_bytes);
     if (request_bytes >= large && request.spec != nullptr) [[unlikely]]
-      engine().times().keep(CommandLog::large_request, request, &client(), request_bytes);
+      times().keep(CommandLog::large_request, request, &client(), request_bytes);
     done = item.input_end;
     ++client().commands;
     if (client().tracking != nullptr) [[unlikely]]
-      engine().tracking().sent(client(), request);
+      env().tracking().sent(client(), request);
     if (is_blocked() || client().close_after_reply) break;
   }
   end_requests();
@@ -357,7 +357,7 @@ size_t Session::run_batches(std::string_view input, size_t enough) {
   size_t done = 0;
   backlog_ = Backlog::none;
   while (done < input.size() && !is_blocked() && !client().close_after_reply) {
-    if (done >= enough || (done > 0 && engine().loop().turn_us() > kLongTurnUs)) {
+    if (done >= enough || (done > 0 && env().loop().turn_us() > kLongTurnUs)) {
       backlog_ = Backlog::yielded;
       break;
     }
@@ -405,8 +405,8 @@ void Session::on_closed() {
   services_.path.pause.remove(*this);
   if (blocking_pop() != nullptr) blocking_pop()->drop();
   path_.router().drop();
-  engine().subscriptions().remove_all(client());
-  engine().tracking().stop(client());
+  env().subscriptions().remove_all(client());
+  env().tracking().stop(client());
   input_ = {};
   input_end_ = 0;
   services_.closed(client().id);

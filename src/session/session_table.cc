@@ -26,31 +26,35 @@ bool has_blocking_pop(const Session& session) { return session.blocking_pop() !=
 
 }  // namespace
 
+ClientPause& SessionTable::pause_of(ShardEngine& engine) { return engine.sessions().pause_; }
+Forwarder& SessionTable::forwarder_of(ShardEngine& engine) { return *engine.sessions().forwarder_; }
+PopParking& SessionTable::parking_of(ShardEngine& engine) { return *engine.sessions().parking_; }
+
 SessionTable::SessionTable(ShardEngine& engine,
                            std::function<void(uint64_t client_id)> replica_left)
-    : engine_(engine),
+    : env_(engine),
       replica_left_(std::move(replica_left)),
-      connections_{FlightBudget(engine.store().settings())},
+      connections_{engine.times(), FlightBudget(engine.store().settings())},
       turn_limit_(engine.loop(), engine.store().log()),
       turn_input_(engine.store()),
-      pause_(engine, {engine, [](ShardEngine& of) -> auto& { return of.sessions().pause_; }},
+      pause_(engine, engine.scripts(), engine.functions(), engine.sharded<&pause_of>(),
              [this] { for_each_blocking_pop(&BlockingPop::end_pause); }),
+      gate_(engine, engine.key_mover(), engine.spanning_writes(), connections_),
       turn_batches_(std::make_unique<TurnBatches>()),
       parking_(std::make_unique<PopParking>(engine, pause_)),
       direct_requests_(std::make_unique<DirectRequests>(engine)),
-      forwarder_(std::make_unique<Forwarder>(
-          engine,
-          Sharded<Forwarder>(engine,
-                             [](ShardEngine& of) -> auto& { return *of.sessions().forwarder_; }),
-          turn_limit_)),
+      forwarder_(std::make_unique<Forwarder>(engine, engine.sharded<&forwarder_of>(), turn_limit_)),
       peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
       services_{connections_,
                 turn_input_,
-                {definitions_,
+                {engine.access(),
+                 engine.key_mover(),
+                 engine.spanning_writes(),
+                 definitions_,
                  pause_,
                  turn_limit_,
                  gate_,
-                 {engine, [](ShardEngine& of) -> auto& { return *of.sessions().parking_; }},
+                 engine.sharded<&parking_of>(),
                  {pause_, completed_scripts_, *direct_requests_, *forwarder_}},
                 [this](uint64_t client_id) { remove(client_id); }} {}
 
@@ -70,7 +74,7 @@ std::vector<std::shared_ptr<Session>> SessionTable::sessions_where(Predicate mat
 void SessionTable::open(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
                         InternalClient internal_client) {
   auto session =
-      std::make_shared<Session>(engine_, services_, std::move(stream), client_id, internal_client);
+      std::make_shared<Session>(env_, services_, std::move(stream), client_id, internal_client);
   sessions_.emplace(client_id, session);
   session->start();
 }
@@ -88,7 +92,7 @@ void SessionTable::remove(uint64_t client_id) {
   const bool counted = !at->second->client().is_internal;
   if (at->second->client().replicates) replica_left_(client_id);
   sessions_.erase(at);
-  if (counted) engine_.control().connection_closed();
+  if (counted) env_.control().connection_closed();
   check_drained();
 }
 
@@ -112,7 +116,7 @@ std::vector<uint64_t> SessionTable::ids() const {
 std::string SessionTable::describe(uint64_t id) const {
   const auto session = find(id);
   if (session == nullptr) return {};
-  std::string line = client_line(engine_, *session, session->client().last_command_ms);
+  std::string line = client_line(env_, *session, session->client().last_command_ms);
   line.pop_back();
   return line;
 }
@@ -131,8 +135,8 @@ size_t SessionTable::send_clients_away(uint64_t seconds) {
   size_t notified = 0;
   for (const auto& [id, session] : sessions_) {
     if (!session->client().follows) continue;
-    const std::string target = moving_target(engine_.cluster().view(), session->client(),
-                                             engine_.settings().endpoint_type);
+    const std::string target =
+        moving_target(env_.cluster().view(), session->client(), env_.settings().endpoint_type);
     if (target.empty()) continue;
     session->push(moving_message(seconds, target));
     ++notified;
@@ -142,11 +146,11 @@ size_t SessionTable::send_clients_away(uint64_t seconds) {
 
 void SessionTable::drain(runtime::Task done) {
   drained_ = std::move(done);
-  drain_deadline_ = engine_.loop().start_timer(kDrainTimeoutUs, 0, [this] {
+  drain_deadline_ = env_.loop().start_timer(kDrainTimeoutUs, 0, [this] {
     close_all();
     if (drained_) std::exchange(drained_, nullptr)();
   });
-  if (engine_.shard_cluster() != nullptr) engine_.participant().close();
+  if (env_.shard_cluster() != nullptr) env_.participant().close();
   parking_->close();
   for (const auto& session : sessions_where(any_session)) session->drain();
   check_drained();
@@ -155,8 +159,8 @@ void SessionTable::drain(runtime::Task done) {
 void SessionTable::check_drained() {
   const auto stays = [](const auto& entry) { return entry.second->client().shuts_down; };
   if (!drained_ || !std::ranges::all_of(sessions_, stays)) return;
-  if (engine_.shard_cluster() == nullptr || engine_.participant().size() == 0) {
-    engine_.loop().post(std::exchange(drained_, nullptr));
+  if (env_.shard_cluster() == nullptr || env_.participant().size() == 0) {
+    env_.loop().post(std::exchange(drained_, nullptr));
   }
 }
 
@@ -179,7 +183,7 @@ void SessionTable::serve_peers(cluster::PeerCalls& calls) {
 void SessionTable::run_parsed_requests() { turn_input_.run(); }
 
 void SessionTable::run_turn() {
-  if (engine_.clustered()) definitions_.check();
+  if (env_.clustered()) definitions_.check();
   turn_input_.run();
   direct_requests_->end_turn();
   turn_batches_->start();
@@ -196,8 +200,8 @@ void SessionTable::flush() {
 
 void SessionTable::check_timeouts() {
   parking_->tick();
-  const uint64_t now = engine_.loop().clock().wall_ms();
-  const uint64_t timeout_s = engine_.settings().idle_timeout_s;
+  const uint64_t now = env_.loop().clock().wall_ms();
+  const uint64_t timeout_s = env_.settings().idle_timeout_s;
   std::vector<std::shared_ptr<Session>> idle;
   for (const auto& [id, session] : sessions_) {
     session->enforce_output_limit();
@@ -234,7 +238,7 @@ void SessionTable::reroute_blocking_pops() {
 }
 
 void SessionTable::follow_rules(const cluster::Colocation& state, bool has_served) {
-  if (state == engine_.placement().state()) return;
+  if (state == env_.placement().state()) return;
   run_parsed_requests();  // Their slots were computed with the old rules.
   gate_.follow(state, has_served);
 }

@@ -6,31 +6,30 @@
 
 namespace quorate::redis {
 
-LargeKeyDump::LargeKeyDump(ShardEngine& engine, const coordinator::KeyRef& key,
-                           RdbEncoding encoding)
-    : engine_(engine),
+LargeKeyDump::LargeKeyDump(ShardEnv& env, const coordinator::KeyRef& key, RdbEncoding encoding)
+    : env_(env),
       key_(key.key),
-      type_(engine.commands().types().of(key.type())),
+      type_(env.commands().types().of(key.type())),
       encoding_(encoding),
       expiry_ms_(key.expiry_ms()),
-      elements_(engine.store(), key.key, *key.entry->collection()),
-      outline_(std::make_unique<storage::Collection>(engine.store().core().collection_context())) {}
+      elements_(env.store(), key.key, *key.entry->collection()),
+      outline_(std::make_unique<storage::Collection>(env.store().core().collection_context())) {}
 
 LargeKeyDump::~LargeKeyDump() {
-  if (begun_) engine_.store().pins().release(key_.slot);
+  if (begun_) env_.store().pins().release(key_.slot);
 }
 
 SnapshotResponse LargeKeyDump::next() {
   using Kind = SnapshotResponse::Kind;
   RdbOutput output;
   if (!std::exchange(begun_, true)) {
-    engine_.store().pins().retain(key_.slot);
+    env_.store().pins().retain(key_.slot);
     write_piece_head(output, key_.name, encoding_, expiry_ms_);
     return {Kind::head, output.take(), key_.db};
   }
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  coordinator::KeySpace& space = env_.scheduler().keys();
   RdbPiece piece(space, type_);
-  elements_.read(piece_bytes(engine_), [&](const storage::ElementView& element) {
+  elements_.read(piece_bytes(env_), [&](const storage::ElementView& element) {
     if (piece.is_metadata(element)) {
       piece.add_metadata(element);
       return outline_->set(element.id, element.state);

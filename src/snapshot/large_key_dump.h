@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/rdb/rdb_ops.h"
 #include "quorate/snapshot/snapshot_messages.h"
 #include "quorate/storage/store/collection_snapshot.h"
@@ -17,7 +17,7 @@ namespace quorate::redis {
 class LargeKeyDump {
  public:
   // Captures the key as it is now. REQUIRES: its name outlives this object.
-  LargeKeyDump(ShardEngine& engine, const coordinator::KeyRef& key, RdbEncoding encoding);
+  LargeKeyDump(ShardEnv& env, const coordinator::KeyRef& key, RdbEncoding encoding);
   ~LargeKeyDump();
   LargeKeyDump(const LargeKeyDump&) = delete;
   LargeKeyDump& operator=(const LargeKeyDump&) = delete;
@@ -29,7 +29,7 @@ class LargeKeyDump {
   SnapshotResponse next();
 
  private:
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const object::Key key_;
   const TypeOps& type_;
   const RdbEncoding encoding_;

@@ -37,10 +37,10 @@ bool has_only_expired_elements(coordinator::KeySpace& space, const coordinator::
 
 }  // namespace
 
-ShardSnapshot::ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
+ShardSnapshot::ShardSnapshot(ShardEnv& env, const SnapshotRequest& plan,
                              SnapshotParticipant::DetailsOmitted details_omitted)
-    : engine_(engine),
-      store_(engine.store()),
+    : env_(env),
+      store_(env.store()),
       slots_(plan.is_for_restore_point() ? object::SlotSet() : plan.read),
       watched_(plan.led_slots),
       for_replica_(plan.for_replica),
@@ -127,12 +127,12 @@ void ShardSnapshot::will_flush(uint16_t db, uint16_t slot) {
 void ShardSnapshot::capture(const object::Key& key) {
   if (place_of(key) < passed_ || is_own_key(key.name)) return;
   const auto [id, is_new] = captured_.emplace(place_of(key), key.name);
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  coordinator::KeySpace& space = env_.scheduler().keys();
   coordinator::KeyRef ref{key, store_.find(key), true};
   if (!is_new || ref.entry == nullptr || !ref.entry->live_at(space.due_ms())) return;
   if (is_empty_array(space, ref)) return;
 
-  const RdbOps& rdb = engine_.commands().types().of(ref.type()).rdb;
+  const RdbOps& rdb = env_.commands().types().of(ref.type()).rdb;
   const bool large = is_dumped_in_pieces(space, ref);
   const RdbEncoding own = large ? rdb.encoding_of_pieces(space, ref) : rdb.encoding(space, ref);
   const std::optional<RdbEncoding> chosen =
@@ -148,7 +148,7 @@ void ShardSnapshot::capture(const object::Key& key) {
   if (large) {
     const auto at = large_.try_emplace(*id).first;
     ref.key.name = at->first.second;
-    at->second = std::make_unique<LargeKeyDump>(engine_, ref, encoding);
+    at->second = std::make_unique<LargeKeyDump>(env_, ref, encoding);
     return;
   }
   RdbOutput output;
@@ -156,7 +156,7 @@ void ShardSnapshot::capture(const object::Key& key) {
   rdb.write(output, space, ref, encoding);
   page_bytes_ += output.size();
   std::deque<std::string>& pages = pages_[key.db];
-  if (pages.empty() || std::max(pages.back().size(), output.size()) >= piece_bytes(engine_)) {
+  if (pages.empty() || std::max(pages.back().size(), output.size()) >= piece_bytes(env_)) {
     pages.push_back(output.take());
   } else {
     pages.back() += output.take();
@@ -165,9 +165,9 @@ void ShardSnapshot::capture(const object::Key& key) {
 
 // The RDB value of a vector set has its graph. Building that at once would block the shard.
 void ShardSnapshot::capture_or_postpone(const repair::KeyName& name) {
-  const object::Key key = name.key(engine_.hash_seed());
+  const object::Key key = name.key(env_.hash_seed());
   const coordinator::KeyRef ref{key, store_.find(key), true};
-  coordinator::VectorGraphs* const graphs = engine_.scheduler().keys().vector_graphs();
+  coordinator::VectorGraphs* const graphs = env_.scheduler().keys().vector_graphs();
   const bool is_set =
       storage::is_visible(ref.entry) && ref.type() == storage::ElementType::vector_set;
   if (is_set && !captured_.contains({place_of(key), name.name}) && graphs->is_building(ref)) {
@@ -179,7 +179,7 @@ void ShardSnapshot::capture_or_postpone(const repair::KeyName& name) {
 
 void ShardSnapshot::fail(Kind kind, std::string reason) {
   // Other replicas repair a damaged slot, so a later snapshot can succeed.
-  if (engine_.clustered() && !store_.damage().all().empty()) kind = Kind::unavailable;
+  if (env_.clustered() && !store_.damage().all().empty()) kind = Kind::unavailable;
   if (!failure_) failure_ = SnapshotResponse{kind, std::move(reason)};
 }
 
@@ -198,12 +198,12 @@ runtime::Async<SnapshotResponse> ShardSnapshot::read() {
 // Large keys come before the scan, because their copies grow with every write.
 runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
   while (!failure_) {
-    const bool is_full = page_bytes_ >= piece_bytes(engine_);
+    const bool is_full = page_bytes_ >= piece_bytes(env_);
     if (reading_ == large_.end() && !is_full) reading_ = large_.begin();
     if (reading_ != large_.end()) {
       co_return co_await next_piece();
     }
-    if (is_full || passed_.first == engine_.settings().databases) co_return next_page();
+    if (is_full || passed_.first == env_.settings().databases) co_return next_page();
     if (found_.empty() && !postponed_.empty()) {
       co_await capture_postponed();
       // An empty page keeps the reader from timing out.
@@ -221,7 +221,7 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
 
 runtime::Async<void> ShardSnapshot::scan() {
   QUORATE_ASSERT(found_.empty());
-  const unsigned databases = engine_.settings().databases;
+  const unsigned databases = env_.settings().databases;
   passed_ = scanned_;
   while (passed_.first < databases &&
          (passed_.second == kWalkEnd || store_.keys(static_cast<uint16_t>(passed_.first)) == 0)) {
@@ -229,7 +229,7 @@ runtime::Async<void> ShardSnapshot::scan() {
   }
   captured_.erase(captured_.begin(), captured_.lower_bound({passed_, {}}));
   if (passed_.first == databases) co_return;
-  KeyWalk walk(engine_,
+  KeyWalk walk(env_,
                {.db = static_cast<uint16_t>(passed_.first),
                 .from = passed_.second,
                 .keys_max = kKeysPerScan,
@@ -242,7 +242,7 @@ runtime::Async<void> ShardSnapshot::scan() {
   const runtime::Result<Position> reached = co_await walk.run();
   if (!reached) fail(Kind::failed, error_text(reached.error()));
   scanned_ = {passed_.first, reached.value_or(0)};
-  co_await runtime::yield(engine_.loop());
+  co_await runtime::yield(env_.loop());
 }
 
 // A loaded key may leave memory again after its callback, so it is captured within that call.
@@ -250,8 +250,8 @@ runtime::Async<void> ShardSnapshot::capture_found() {
   using Loaded = std::pair<repair::KeyName, runtime::Status>;
   const runtime::Channel<Loaded> loads;
   size_t loading = 0;
-  while (!found_.empty() && page_bytes_ < piece_bytes(engine_) && loading < kLoadsInFlightMax) {
-    const object::Key key = found_.back().key(engine_.hash_seed());
+  while (!found_.empty() && page_bytes_ < piece_bytes(env_) && loading < kLoadsInFlightMax) {
+    const object::Key key = found_.back().key(env_.hash_seed());
     if (store_.needs_load(key)) {
       ++loading;
       store_.load(key, std::bind_front(loads.sender(), found_.back()));
@@ -269,10 +269,10 @@ runtime::Async<void> ShardSnapshot::capture_found() {
 
 // A set that has left the memory meanwhile would do so again, so it waits no longer.
 runtime::Async<void> ShardSnapshot::capture_postponed() {
-  co_await runtime::delay(engine_.loop(), kGraphWaitUs);
+  co_await runtime::delay(env_.loop(), kGraphWaitUs);
   const std::vector<repair::KeyName> names = std::exchange(postponed_, {});
   for (const repair::KeyName& name : names) {
-    const object::Key key = name.key(engine_.hash_seed());
+    const object::Key key = name.key(env_.hash_seed());
     if (!store_.needs_load(key)) {
       capture_or_postpone(name);
       continue;

@@ -34,7 +34,7 @@ class ShardSnapshot final : private storage::StoreSubscriber {
  public:
   // `plan` is the request of the step `prepare`. For a restore point, it copies no key and only
   // provides has_changed().
-  ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
+  ShardSnapshot(ShardEnv& env, const SnapshotRequest& plan,
                 SnapshotParticipant::DetailsOmitted details_omitted);
   ~ShardSnapshot() override;
   ShardSnapshot(const ShardSnapshot&) = delete;
@@ -74,7 +74,7 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   SnapshotResponse next_page();
   runtime::Async<SnapshotResponse> next_piece();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   storage::ShardStore& store_;
   const object::SlotSet slots_;
   object::SlotSet watched_;  // for has_changed()

@@ -12,10 +12,10 @@ constexpr uint64_t kCaptureIntervalUs = 1000;
 
 }  // namespace
 
-SnapshotBarrier::SnapshotBarrier(ShardEngine& engine, const SnapshotRequest& prepare,
-                                 IsUnchanged is_unchanged)
-    : engine_(engine), request_(prepare), is_unchanged_(std::move(is_unchanged)) {
-  request_.id = engine.random().next();
+SnapshotBarrier::SnapshotBarrier(ShardEnv& env, SnapshotParticipant& snapshots,
+                                 const SnapshotRequest& prepare, IsUnchanged is_unchanged)
+    : env_(env), snapshots_(snapshots), request_(prepare), is_unchanged_(std::move(is_unchanged)) {
+  request_.id = env.random().next();
 }
 
 runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
@@ -24,7 +24,7 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
   SnapshotResponse worst = co_await prepare(*plans);
   if (worst.is_refusal()) co_return worst;
 
-  const runtime::Clock& clock = engine_.loop().clock();
+  const runtime::Clock& clock = env_.loop().clock();
   const uint64_t pause_end_us = clock.monotonic_us() + request_.pause_us;
   for (unsigned captures = 1;; ++captures) {
     worst = co_await capture();
@@ -34,19 +34,19 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
     if (worst.kind != Kind::changed) co_return worst;
     if (captures < kImmediateCaptures) continue;
     if (clock.monotonic_us() >= pause_end_us) co_return worst;
-    co_await runtime::delay(engine_.loop(), kCaptureIntervalUs);
+    co_await runtime::delay(env_.loop(), kCaptureIntervalUs);
   }
 }
 
 // A slot is read from its leader. The replication stream continues from this node's own copies, so
 // a file for a replica is read from those where they exist.
 std::optional<std::vector<SnapshotBarrier::Plan>> SnapshotBarrier::plan() const {
-  if (!engine_.clustered()) {
+  if (!env_.clustered()) {
     Plan own{std::nullopt, request_};
     own.request.led_slots = own.request.read = object::SlotSet::all();
     return std::vector{own};
   }
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
   std::vector<SnapshotRequest> requests(view.members().size(), request_);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
@@ -72,7 +72,7 @@ std::optional<std::vector<SnapshotBarrier::Plan>> SnapshotBarrier::plan() const 
 runtime::Async<SnapshotResponse> SnapshotBarrier::prepare(const std::vector<Plan>& plans) {
   std::vector<Step> steps;
   for (const auto& [node, request] : plans) {
-    for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+    for (unsigned shard = 0; shard < env_.shards(); ++shard) {
       shards_.push_back({node, shard});
       steps.push_back({shards_.back(), request, node && request.led_slots.empty()});
     }
@@ -92,8 +92,7 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::capture() {
 runtime::Async<SnapshotResponse> SnapshotBarrier::run_round(std::vector<Step> steps) {
   std::deque<runtime::Future<SnapshotResponse>> responses;
   for (const Step& step : steps) {
-    engine_.snapshots().send(step.to, step.request,
-                             responses.emplace_back(engine_.loop()).setter());
+    snapshots_.send(step.to, step.request, responses.emplace_back(env_.loop()).setter());
   }
   SnapshotResponse worst;
   for (size_t i = 0; i < steps.size(); ++i) {
@@ -110,7 +109,7 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::run_round(std::vector<Step> st
 
 void SnapshotBarrier::notify_all(SnapshotRequest::Step step) {
   for (const Destination& to : shards_) {
-    engine_.snapshots().send(to, {step, id()}, [](const SnapshotResponse&) {});
+    snapshots_.send(to, {step, id()}, [](const SnapshotResponse&) {});
   }
 }
 

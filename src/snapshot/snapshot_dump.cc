@@ -58,10 +58,13 @@ void write_snapshot_part(RdbFileWriter& writer, const SnapshotResponse& part) {
 
 }  // namespace
 
-SnapshotDump::SnapshotDump(ShardEngine& engine, runtime::Executor& disk,
+SnapshotDump::SnapshotDump(ShardEnv& env, SnapshotParticipant& snapshots,
+                           const FunctionLibraries& functions, runtime::Executor& disk,
                            std::shared_ptr<runtime::File> file, DumpFor purpose,
                            std::optional<RdbOrigin> origin, Begun begun, Ended ended)
-    : engine_(engine),
+    : env_(env),
+      snapshots_(snapshots),
+      functions_(functions),
       disk_(disk),
       output_(std::make_shared<Output>(std::move(file), nullptr)),
       purpose_(purpose),
@@ -84,7 +87,7 @@ void SnapshotDump::end_barrier() {
 
 Async<void> SnapshotDump::run_and_report() {
   const Status status = co_await run();
-  report_ = engine_.loop().start_timer(0, 0, [this, status] {
+  report_ = env_.loop().start_timer(0, 0, [this, status] {
     const auto timer = std::move(report_);
     std::exchange(ended_, nullptr)(status);
   });
@@ -105,7 +108,7 @@ Async<Status> SnapshotDump::run() {
     }
 
     spdlog::warn("The snapshot starts again, because {}", outcome->bytes);
-    co_await runtime::delay(engine_.loop(), kRefusalDelayUs);
+    co_await runtime::delay(env_.loop(), kRefusalDelayUs);
   }
 }
 
@@ -119,7 +122,7 @@ Async<Status> SnapshotDump::pass_barrier() {
                                   .pause_us = kBarrierAttempts.at(attempt).pause_ms * 1000,
                                   .for_replica = purpose_ == DumpFor::replica,
                                   .origin = origin_.value_or(RdbOrigin())};
-    barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare);
+    barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare);
     const SnapshotResponse outcome = co_await barrier_->pass();
     if (!outcome.is_refusal()) co_return Status();
     end_barrier();
@@ -137,7 +140,7 @@ Async<Status> SnapshotDump::pass_barrier() {
     if (was_too_short) ++failed_pauses;
     const uint64_t delay_us =
         was_too_short ? kBarrierAttempts.at(attempt).delay_ms * 1000 : kRefusalDelayUs;
-    co_await runtime::delay(engine_.loop(), delay_us);
+    co_await runtime::delay(env_.loop(), delay_us);
   }
 }
 
@@ -150,8 +153,8 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
     barrier->notify_all(SnapshotRequest::Step::resume);
   };
   resume();
-  const auto renewal = engine_.loop().start_timer(kSnapshotRenewalUs, kSnapshotRenewalUs, resume);
-  const cluster::DatabaseMap databases = engine_.databases();  // at the instant of the snapshot
+  const auto renewal = env_.loop().start_timer(kSnapshotRenewalUs, kSnapshotRenewalUs, resume);
+  const cluster::DatabaseMap databases = env_.databases();  // at the instant of the snapshot
   std::deque<Destination> unread(barrier->shards().begin(), barrier->shards().end());
 
   Status status = co_await on_disk(head_of_file());
@@ -165,9 +168,9 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
       writes.pop_front();
       continue;
     }
-    runtime::Future<SnapshotResponse> read(engine_.loop());
+    runtime::Future<SnapshotResponse> read(env_.loop());
     const SnapshotRequest request{SnapshotRequest::Step::read, barrier->id()};
-    engine_.snapshots().send(unread.front(), request, read.setter());
+    snapshots_.send(unread.front(), request, read.setter());
     SnapshotResponse part = co_await read;
     if (part.is_refusal()) co_return part;
     if (part.kind == Kind::keys || part.kind == Kind::head) {
@@ -191,9 +194,9 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
 
 SnapshotDump::Write SnapshotDump::head_of_file() const {
   const bool rdb9 = purpose_ == DumpFor::replica;
-  return [rdb9, origin = origin_, keeps_modules = rdb9 || engine_.settings().dumps_module_keys,
-          libraries = rdb9 ? std::string() : engine_.functions().encode(),
-          indexes = engine_.cluster().view().search_indexes()](Output& output) {
+  return [rdb9, origin = origin_, keeps_modules = rdb9 || env_.settings().dumps_module_keys,
+          libraries = rdb9 ? std::string() : functions_.encode(),
+          indexes = env_.cluster().view().search_indexes()](Output& output) {
     if (auto emptied = output.file->truncate(0); !emptied) return emptied;
     output.writer = std::make_unique<RdbFileWriter>(*output.file, rdb9 ? kReplicaOrigin : origin);
     if (!rdb9) output.writer->name_origin();
@@ -227,8 +230,8 @@ Status SnapshotDump::finish_file(Output& output) {
 }
 
 Async<Status> SnapshotDump::on_disk(Write write) {
-  runtime::Future<Status> written(engine_.loop());
-  disk_.post([&loop = engine_.loop(), output = output_, write = std::move(write),
+  runtime::Future<Status> written(env_.loop());
+  disk_.post([&loop = env_.loop(), output = output_, write = std::move(write),
               set = written.setter()]() mutable {
     loop.post([status = write(*output), set = std::move(set)] { set(status); });
   });

@@ -13,7 +13,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/scan_cursor.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 
@@ -47,7 +47,7 @@ std::vector<NamedValue> all_elements(const CollectionRef& collection) {
 // Picks an element uniformly at random. Returns nothing if that one has expired.
 std::optional<NamedValue> random_element(CommandContext& context, const CollectionRef& collection) {
   const storage::Collection& elements = collection.elements();
-  const auto element = elements.tree().at(context.engine.random().below(elements.tree().size()));
+  const auto element = elements.tree().at(context.env.random().below(elements.tree().size()));
   if (!elements.is_shown(element) || !collection.is_live(element.state)) return {};
   std::string scratch;
   return NamedValue{std::string(CollectionRef::name_of(element)),
@@ -89,7 +89,7 @@ std::optional<RepeatedElements> any_elements(CommandContext& context,
   const size_t first = found.distinct.size();
   if (wants_more()) std::ranges::move(all_elements(collection), std::back_inserter(found.distinct));
   while (wants_more() && found.distinct.size() > first) {
-    pick(first + context.engine.random().below(found.distinct.size() - first));
+    pick(first + context.env.random().below(found.distinct.size() - first));
   }
   if (bytes > bytes_max) return std::nullopt;
   return found;
@@ -182,7 +182,7 @@ std::vector<NamedValue> random_elements(CommandContext& context, const Collectio
   }
   found = all_elements(collection);
   for (size_t i = 0; i < std::min<uint64_t>(count, found.size()); ++i) {
-    std::swap(found[i], found[i + context.engine.random().below(found.size() - i)]);
+    std::swap(found[i], found[i + context.env.random().below(found.size() - i)]);
   }
   if (found.size() > count) found.resize(count);
   return found;
@@ -226,7 +226,7 @@ void reply_random(CommandContext& context, const NamedElements& kind) {
   }
   if (*count < -kRepeatedMax) return context.reply.error(kOutOfRange);
   const auto found = any_elements(context, *collection, static_cast<uint64_t>(-*count), with_values,
-                                  reply_bytes_max(context.engine));
+                                  reply_bytes_max(context.env));
   if (!found) return context.reply.error(kReplyTooLarge);
   reply_elements(context.reply, kind, found->order.size(), with_values,
                  [&](size_t i) -> const NamedValue& { return found->distinct[found->order[i]]; });
@@ -254,7 +254,7 @@ void reply_scan(CommandContext& context, const NamedElements& kind) {
     if (encoding == "listpack" || encoding == "intset") {
       kind.visit_in_order(context.space, key, collect);
     } else {
-      const uint64_t hash_seed = context.engine.hash_seed();
+      const uint64_t hash_seed = context.env.hash_seed();
       next = collection.scan(is_cursor_of(*cursor, hash_seed) ? place_in(*cursor) : 0,
                              static_cast<uint64_t>(options->count), collect);
       if (next != 0) next = cursor_at(next, hash_seed);

@@ -248,6 +248,13 @@ _RESERVED_HEADERS = (
 )
 
 
+SHARD_ENGINE_HEADER = "include/quorate/engine/shard_engine.h"
+_MAY_SEE_ALL_SERVICES = re.compile(
+    r"(tests|src/(commands|http|server)|include/quorate/server)/.*"
+    r"|src/(session/session_table|search/shard_search|types/time_series/label_(commands|scan))\.cc"
+)
+
+
 def includes(tree):
     for path, text in tree.cpp():
         if path.split("/")[0] not in ("include", "src", "tests"):
@@ -266,6 +273,8 @@ def _include_fault(tree, path, include):
         return f'"{include.name}" is no header of this tree: system and library headers go in <>'
     if path.startswith("include/") and not target.startswith("include/"):
         return f"a public header includes the private {target}"
+    if target == SHARD_ENGINE_HEADER and not _MAY_SEE_ALL_SERVICES.fullmatch(path):
+        return "only commands and the assembly of a shard see all services: take a ShardEnv and those that you use"
     return _direction_fault(path, target)
 
 

@@ -173,6 +173,12 @@ class Includes(RuleTest):
             self.TREE,
         )
 
+    def test_only_commands_and_the_assembly_see_all_services(self):
+        tree = {**self.TREE, rules.SHARD_ENGINE_HEADER: ""}
+        text = '#include "quorate/engine/shard_engine.h"\n'
+        self.assert_breaks(rules.includes, "src/psync/master/a.cc", text, 1, tree)
+        self.assert_keeps(rules.includes, "src/commands/admin/a.cc", text, tree)
+
     def test_production_code_includes_a_test(self):
         self.assert_breaks(
             rules.includes, "src/object/a.cc", '#include "scenarios/disk.h"\n', 1, self.TREE

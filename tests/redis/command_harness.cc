@@ -86,7 +86,7 @@ CommandHarness::CommandHarness(coordinator::ShardRigOptions options, EngineSetti
 CommandHarness::~CommandHarness() { stop(); }
 
 void CommandHarness::start() {
-  std::vector<ShardEngine*> all;
+  std::vector<ShardEnv*> all;
   for (unsigned i = 0; i < rig_.shards.size(); ++i) {
     coordinator::ShardRig::Shard& shard = rig_.shards[i];
     assemblies_.push_back(std::make_unique<server::ShardAssembly>(
@@ -95,7 +95,7 @@ void CommandHarness::start() {
     assemblies_.back()->set_cluster(cluster());
     all.push_back(&assemblies_.back()->engine());
   }
-  for (ShardEngine* engine : all) engine->connect(all);
+  for (ShardEnv* env : all) env->connect(all);
   connection_ = connect(0);
 }
 

@@ -77,8 +77,9 @@ class DumpOrigin : public testing::TestWithParam<size_t> {
     engine.loop().post([&] {
       engine.sessions().open(
           make_dump_saver(
-              engine, engine.loop(), files_.open("/data/saved", runtime::OpenMode::create).value(),
-              DumpFor::tool, [&](runtime::Status status) { saved = std::move(status); },
+              engine, engine.snapshots(), engine.functions(), engine.loop(),
+              files_.open("/data/saved", runtime::OpenMode::create).value(), DumpFor::tool,
+              [&](runtime::Status status) { saved = std::move(status); },
               RdbOrigin::of_word(origin)),
           ++client_id_, InternalClient::sees_stored);
     });

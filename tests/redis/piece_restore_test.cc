@@ -98,7 +98,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
     harness_.engine().loop().post([this] {
       ShardEngine& engine = harness_.engine();
       engine.sessions().open(
-          make_dump_saver(engine, engine.loop(),
+          make_dump_saver(engine, engine.snapshots(), engine.functions(), engine.loop(),
                           files_.open(path_, runtime::OpenMode::create_new).value(), DumpFor::tool,
                           [this](runtime::Status status) { saved_ = std::move(status); }),
           kPieceClientId, InternalClient::sees_stored);

@@ -374,10 +374,11 @@ TEST_P(EveryType, SurvivesADumpFile) {
   ASSERT_TRUE(files_.make_directory("/data"));
   const auto save = [&](const Done& done) {
     redis::ShardEngine& engine = source_.engine();
-    source_.open(redis::make_dump_saver(engine, engine.loop(),
-                                        files_.open(path, runtime::OpenMode::create_new).value(),
-                                        redis::DumpFor::tool, done),
-                 redis::InternalClient::sees_stored);
+    source_.open(
+        redis::make_dump_saver(engine, engine.snapshots(), engine.functions(), engine.loop(),
+                               files_.open(path, runtime::OpenMode::create_new).value(),
+                               redis::DumpFor::tool, done),
+        redis::InternalClient::sees_stored);
   };
   ASSERT_EQ(await(source_.engine().loop(), save), "");
 

@@ -50,8 +50,9 @@ std::string dump_after_join(uint64_t seed) {
   redis::ShardEngine& engine = *node.shards()[0].engine;
   engine.loop().post([&] {
     auto saver = redis::make_dump_saver(
-        engine, engine.loop(), node.disk().open(path, runtime::OpenMode::create_new).value(),
-        redis::DumpFor::tool, [&saved](runtime::Status status) { saved = std::move(status); });
+        engine, engine.snapshots(), engine.functions(), engine.loop(),
+        node.disk().open(path, runtime::OpenMode::create_new).value(), redis::DumpFor::tool,
+        [&saved](runtime::Status status) { saved = std::move(status); });
     engine.sessions().open(std::move(saver), kDumpClient, redis::InternalClient::sees_stored);
   });
   const auto counter = cluster.connect((through + 1) % 3);

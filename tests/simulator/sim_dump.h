@@ -27,9 +27,10 @@ class SimDump : private runtime::Executor {
   explicit SimDump(redis::ShardEngine& engine, redis::DumpFor purpose = redis::DumpFor::tool) {
     files_.make_directory("/data").value();
     engine.loop().post([this, &engine, purpose] {
-      auto saver = redis::make_dump_saver(
-          engine, *this, files_.open(kPath, runtime::OpenMode::create_new).value(), purpose,
-          [this](runtime::Status status) { status_ = std::move(status); });
+      auto saver =
+          redis::make_dump_saver(engine, engine.snapshots(), engine.functions(), *this,
+                                 files_.open(kPath, runtime::OpenMode::create_new).value(), purpose,
+                                 [this](runtime::Status status) { status_ = std::move(status); });
       engine.sessions().open(std::move(saver), engine.random().next() >> 1,
                              redis::InternalClient::sees_stored);
     });

@@ -253,7 +253,7 @@ runtime::Status SimNode::open_identity(const Options& options) {
 runtime::Status SimNode::open_shards(const Options& options) {
   const object::ActorId actor = *identity_.actors.find(identity_.actor());
   std::vector<coordinator::ShardScheduler*> schedulers;
-  std::vector<redis::ShardEngine*> engines;
+  std::vector<redis::ShardEnv*> engines;
   const auto shares = std::make_shared<storage::MemoryShares>(options.shards);
   for (unsigned i = 0; i < options.shards; ++i) {
     Shard shard;

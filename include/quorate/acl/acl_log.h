@@ -12,8 +12,6 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
-
 struct AclEvent {
   std::string reason = {};   // "database", "command", "key", "channel", "auth", "tls-cert"
   std::string context = {};  // "toplevel", "multi", "lua"
@@ -39,8 +37,5 @@ class AclLog {
   Entries entries_;
   uint64_t next_id_ = 0;
 };
-
-// Adds an event to the log of shard 0. May be called on any shard.
-void log_acl_event(ShardEngine& engine, AclEvent event);
 
 }  // namespace quorate::redis

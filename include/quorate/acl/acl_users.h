@@ -21,7 +21,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 class AclUsers {
  public:
@@ -57,13 +57,6 @@ class AclUsers {
 };
 
 // `shown` is the number that clients see.
-SelectedDatabase database_for_acl(const ShardEngine& engine, uint16_t shown);
-// Returns the error reply if the client may not run the request, and adds the denial to ACL LOG
-// (except for SORT's BY and GET). Returns an empty string if the request is allowed.
-std::string denial_of(ShardEngine& engine, const ClientState& client, const Request& request);
-// Like denial_of(), for a command that a script calls. `restricted_as` identifies the script's
-// user, and `shown_db` is the database that the script has selected.
-std::string denial_in_script(ShardEngine& engine, uint64_t restricted_as, const CommandSpec& spec,
-                             Args args, uint16_t shown_db);
+SelectedDatabase database_for_acl(const ShardEnv& env, uint16_t shown);
 
 }  // namespace quorate::redis

@@ -11,35 +11,46 @@
 #include <vector>
 
 #include "quorate/engine/command_context.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
-template <class Result>
-void ask_shards(ShardEngine& engine, auto ask, auto done) {
-  if constexpr (std::invocable<decltype(ask), ShardEngine&>) {
-    engine.on_every_shard<Result>(std::move(ask), std::move(done));
+template <class Result, class Env>
+void ask_shards(Env& env, auto ask, auto done) {
+  if constexpr (std::invocable<decltype(ask), Env&>) {
+    env.template on_every_shard<Result>(std::move(ask), std::move(done));
   } else {
-    engine.on_every_shard_async<Result>(std::move(ask), std::move(done));
+    env.template on_every_shard_async<Result>(std::move(ask), std::move(done));
   }
 }
 
 template <class Result>
-runtime::Async<std::vector<Result>> ask_shards(ShardEngine& engine, auto ask) {
+runtime::Async<std::vector<Result>> ask_shards(auto& env, auto ask) {
   const runtime::Channel<std::vector<Result>> results;
-  ask_shards<Result>(engine, std::move(ask), results.sender());
+  ask_shards<Result>(env, std::move(ask), results.sender());
   co_return co_await results;
 }
 
-// Defers the command's reply, which `reply(writer, results)` then writes.
-template <class Result>
+// Defers the command's reply, which `reply(writer, results)` then writes. `ask` gets the
+// shard as an `Env`.
+template <class Result, class Env = ShardEnv>
 void reply_from_shards(CommandContext& context, auto ask, auto reply) {
   auto done = [reply = std::move(reply),
                finish = std::make_shared<Finish>(context.defer())](std::vector<Result> results) {
     (*finish)([&](ReplyWriter& writer) { reply(writer, results); });
   };
-  ask_shards<Result>(context.engine, std::move(ask), std::move(done));
+  ask_shards<Result>(static_cast<Env&>(context.env), std::move(ask), std::move(done));
+}
+
+// Runs `work` on every shard, then replies OK.
+template <class Env>
+void do_on_all_shards(CommandContext& context, auto work) {
+  const auto ask = [work](Env& env) {
+    work(env);
+    return true;
+  };
+  reply_from_shards<bool, Env>(context, ask, [](ReplyWriter& reply, const auto&) { reply.ok(); });
 }
 
 }  // namespace quorate::redis

@@ -12,18 +12,18 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 class Availability {
  public:
-  explicit Availability(ShardEngine& engine) : engine_(engine) {}
+  explicit Availability(ShardEnv& env) : env_(env) {}
 
   // Whether any command may be refused as loading, busy, read-only or another region's. While this
   // is false, a request needs none of those checks.
   bool refuses_some() const { return refuses_some_; }
   // Recomputes refuses_some() after a change of the settings.
   void update_refusals();
-  // Reads the engine's view. update() must follow when the ReplicationRole has read it too.
+  // Reads the shard's view. update() must follow when the ReplicationRole has read it too.
   void read_view();
   // Refuses data until the next view, as if the node had not joined yet.
   void refuse_data() { yet_to_join_ = true; }
@@ -66,7 +66,7 @@ class Availability {
   std::string_view killer() const { return killer_; }
 
  private:
-  ShardEngine& engine_;
+  ShardEnv& env_;
   bool refuses_some_ = false;
   bool yet_to_join_ = false;
   bool fenced_ = false;  // some node loads a dump (ClusterView::load())

@@ -46,6 +46,7 @@ struct ClientState {
   uint16_t db = 0;           // the stored number (cluster/database_map.h)
   bool sees_stored = false;  // see InternalClient
   bool is_internal = false;  // It has no limits and is not counted.
+  bool is_script = false;    // It runs the commands that scripts call.
   int protocol = 2;
   bool authenticated = true;
   std::shared_ptr<const AclUser> user;  // null for an internal client, which may do everything

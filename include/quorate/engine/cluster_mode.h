@@ -2,18 +2,18 @@
 // choose their databases and key names by that, so it must not change when a lone node with data
 // grows. Such a node marks its cluster as standalone, in a definition that all members share.
 //
-// Thread: the shard's, for the engine.
+// Thread: the shard's.
 #pragma once
 
 #include "quorate/cluster/member.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // Returns that mark. It is the value `never` of the directive `cluster-enabled`.
 const cluster::Setting& standalone_mark();
 // Whether the node presents itself to clients as a Redis Cluster.
-bool is_in_cluster_mode(ShardEngine& engine);
+bool is_in_cluster_mode(ShardEnv& env);
 
 }  // namespace quorate::redis

@@ -3,7 +3,8 @@
 // A handler reads `args`, works on `keys` through `space`, and writes exactly one reply. Its keys
 // are in memory when it runs. A data command may run on another shard than its connection's, where
 // `client` is null, so it must not use `client`. Commands about the node or the cluster always run
-// on the connection's shard and may defer() their reply.
+// on the connection's shard and may defer() their reply. They find the shard's other services
+// through engine_of().
 //
 // A command over all keys (CommandSpec::gather) may be run for only some slots of this node, on
 // behalf of this node or another. Then `slots` says which, `client` is null, and the reply is one
@@ -28,9 +29,12 @@
 
 namespace quorate::redis {
 
-class TransactionCoordinator;
+class KeyEvents;
+class KeyWaits;
 class RemoteKeys;
-class ShardEngine;
+class ShardEnv;
+class Speculation;
+class TransactionCoordinator;
 struct Request;
 
 // Writes the reply of a deferred command. It must be called once, on the connection's shard.
@@ -43,7 +47,10 @@ class CommandContext {
   std::span<const object::Key> keys;  // the declared keys, in order
   ReplyWriter reply;
   coordinator::KeySpace& space;
-  ShardEngine& engine;
+  ShardEnv& env;
+  KeyEvents& events;
+  KeyWaits& waits;
+  Speculation* speculation;  // null unless the command runs within one
   uint16_t db;
   ClientState* client;                    // null when run for another shard's connection
   bool no_touch;                          // CLIENT NO-TOUCH: reads leave no trace for eviction

@@ -11,7 +11,7 @@
 // (key_walk.cc explains how). A key that was removed during the walk may be visited, but none that
 // was removed before it. A damaged row has no readable name.
 //
-// Thread: the shard's. The engine must outlive the walk.
+// Thread: the shard's. The ShardEnv must outlive the walk.
 // See docs/internals/storage.md. Source: Redis 7.2 SCAN.
 #pragma once
 
@@ -31,7 +31,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // The position of a key in the order. It fits into a cursor (scan_cursor.h).
 using Position = uint64_t;
@@ -75,13 +75,13 @@ class KeyWalk {
     bool fails_on_damage = false;            // otherwise a damaged row is skipped
   };
 
-  KeyWalk(ShardEngine& engine, Range range, Visit visit);
+  KeyWalk(ShardEnv& env, Range range, Visit visit);
 
   // Returns the position below which all keys have been visited, or an error that says what could
   // not be read.
   runtime::Async<runtime::Result<Position>> run();
   // Runs a walk for a caller that is no coroutine. `done` may be called before this returns.
-  static void start(ShardEngine& engine, Range range, Visit visit, Done done);
+  static void start(ShardEnv& env, Range range, Visit visit, Done done);
 
  private:
   struct Found {
@@ -111,7 +111,7 @@ class KeyWalk {
   bool satisfied() const { return visited_ >= range_.keys_max || seen_ >= range_.places_max; }
   size_t wanted() const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   storage::ShardStore& store_;
   Range range_;
   Visit visit_;

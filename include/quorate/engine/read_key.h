@@ -12,13 +12,13 @@
 
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/engine/command_context.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
 
 inline coordinator::KeyRef counted(CommandContext& context, const coordinator::KeyRef& key) {
-  context.engine.statistics().lookups.count(context.db, key.exists);
+  context.env.statistics().lookups.count(context.db, key.exists);
   return key;
 }
 
@@ -35,7 +35,7 @@ inline coordinator::KeyRef examine_key(CommandContext& context, size_t i) {
 
 // Returns the TypeOps of a key. REQUIRES: the key exists.
 inline const TypeOps& type_ops_of(const CommandContext& context, const coordinator::KeyRef& key) {
-  return context.engine.commands().types().of(key);
+  return context.env.commands().types().of(key);
 }
 
 // Returns true if the key does not exist or has that type. Otherwise it writes a WRONGTYPE error.

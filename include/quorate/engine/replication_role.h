@@ -13,7 +13,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // The error for writes while the cluster replicates a Redis master.
 inline constexpr std::string_view kReadOnlyReplica =
@@ -21,9 +21,9 @@ inline constexpr std::string_view kReadOnlyReplica =
 
 class ReplicationRole {
  public:
-  explicit ReplicationRole(ShardEngine& engine) : engine_(engine) {}
+  explicit ReplicationRole(ShardEnv& env) : env_(env) {}
 
-  // Reads the role from the engine's view. Returns true if the cluster has just become a replica.
+  // Reads the role from the shard's view. Returns true if the cluster has just become a replica.
   bool apply_view();
 
   bool is_replica() const { return replica_; }
@@ -56,7 +56,7 @@ class ReplicationRole {
   bool lacks_replicas() const;
   void check_promotion();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   bool replica_ = false;
   // Whether a client may have written here since the cluster last became a replica.
   bool written_ = true;

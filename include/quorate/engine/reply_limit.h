@@ -7,13 +7,13 @@
 #include <cstddef>
 
 #include "quorate/engine/command_context.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/reply_budget.h"
 
 namespace quorate::redis {
 
-inline size_t reply_bytes_max(const ShardEngine& engine) {
-  return static_cast<size_t>(engine.settings().bulk_bytes_max);
+inline size_t reply_bytes_max(const ShardEnv& env) {
+  return static_cast<size_t>(env.settings().bulk_bytes_max);
 }
 
 // Whether a command may be refused for the size of the replies before it. Writes still run, and so
@@ -35,7 +35,7 @@ void reply_bounded_array(CommandContext& context, size_t count, const Write& wri
                          const SizeOf& size_of) {
   constexpr size_t kUnmeasuredBytes = size_t{1} << 20;
   const OutputBuffer& out = context.reply.buffer();
-  const size_t begin = out.size(), limit = reply_bytes_max(context.engine);
+  const size_t begin = out.size(), limit = reply_bytes_max(context.env);
   const size_t measure_at = begin + std::min(kUnmeasuredBytes, limit);
   context.reply.array(count);
   size_t i = 0;

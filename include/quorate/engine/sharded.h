@@ -1,39 +1,43 @@
 // Sharded<Service> addresses the instances of one service on all shards of the node. A task that is
 // sent through it gets the instance of the target shard, and nothing else of that shard.
 //
-// Thread: that of the engine with which it was made.
+// ShardEngine::sharded() makes one. Thread: that of the shard that made it, except for of().
 #pragma once
 
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 template <class Service>
 class Sharded {
  public:
-  // Returns the instance of a shard. It is called on that shard's thread.
-  using Find = Service& (*)(ShardEngine&);
+  Sharded(ShardEnv& env, Service& (*find)(ShardEnv&)) : env_(env), find_(find) {}
 
-  Sharded(const ShardEngine& engine, Find find) : engine_(engine), find_(find) {}
-
+  // Returns the instance of the calling thread's shard, which is `env`.
+  Service& of(ShardEnv& env) const { return find_(env); }
+  Service& local() const { return find_(env_); }
   // Calls `work` with the shard's instance, in a later task.
   template <class Work>
   void post(unsigned shard, Work work) const {
-    engine_.engine(shard).post(
-        [find = find_, work = std::move(work)](ShardEngine& there) mutable { work(find(there)); });
+    env_.handle(shard).post(
+        [find = find_, work = std::move(work)](ShardEnv& there) mutable { work(find(there)); });
   }
   // Like post(), but calls `work` at once on the caller's own shard.
   template <class Work>
   void run_or_post(unsigned shard, Work work) const {
-    engine_.engine(shard).run_or_post(
-        [find = find_, work = std::move(work)](ShardEngine& there) mutable { work(find(there)); });
+    if (shard == env_.shard()) return work(local());
+    post(shard, std::move(work));
+  }
+  // Calls run_or_post() for every shard.
+  void run_on_all(const auto& work) const {
+    for (unsigned shard = 0; shard < env_.shards(); ++shard) run_or_post(shard, work);
   }
 
  private:
-  const ShardEngine& engine_;
-  const Find find_;
+  ShardEnv& env_;
+  Service& (*const find_)(ShardEnv&);
 };
 
 }  // namespace quorate::redis

@@ -5,7 +5,7 @@
 #include <cstddef>
 
 #include "quorate/engine/command_context.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
@@ -22,9 +22,9 @@ struct SketchWork {
 // Replies with an error and returns true, unless the command is a write of a master or of an
 // append-only file, which must do what it did there.
 inline bool refuses_batch(CommandContext& context) {
-  ShardEngine& engine = context.engine;
+  ShardEnv& env = context.env;
   if (context.spec.may_write() &&
-      (engine.availability().loading() || engine.cluster().view().followed())) {
+      (env.availability().loading() || env.cluster().view().followed())) {
     return false;
   }
   context.reply.error("ERR too many items for one command: send them in smaller batches");

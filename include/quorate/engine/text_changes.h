@@ -11,7 +11,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // Computes the changes from the current texts. It runs on the control thread. An error is the text
 // after "ERR ".
@@ -20,7 +20,7 @@ using TextChange =
 using TextsChanged =
     std::move_only_function<void(const runtime::Result<cluster::SharedTexts>& changes)>;
 // Calls `changed` when all shards of this node have the changes. Other nodes get them by gossip.
-void change_texts_here(ShardEngine& engine, cluster::TextKind kind, TextChange change,
+void change_texts_here(ShardEnv& env, cluster::TextKind kind, TextChange change,
                        TextsChanged changed);
 
 }  // namespace quorate::redis

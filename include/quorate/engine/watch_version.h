@@ -2,7 +2,7 @@
 // (docs/internals/connections.md, "WATCH"). Its text is the number, followed by `@time@clock` if it
 // has a moment.
 //
-// Thread: any; it is a plain value. The functions with an engine need that of the key's shard.
+// Thread: any; it is a plain value. The functions with a ShardEnv need that of the key's shard.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 struct WatchVersion {
   // These replace the number when SWAPDB has exchanged the key's database.
@@ -29,7 +29,7 @@ struct WatchVersion {
   std::optional<storage::AbsentKeys::Moment> moment = {};
 
   // REQUIRES: the key is in memory.
-  static WatchVersion of(ShardEngine& engine, const object::Key& key);
+  static WatchVersion of(ShardEnv& env, const object::Key& key);
   static std::optional<WatchVersion> parse(std::string_view text);
   std::string text() const;
 
@@ -39,7 +39,7 @@ struct WatchVersion {
     return number == kAbsent ? now.is_absent() : number == now.number;
   }
   // Whether the key is unchanged, wherever it was watched. REQUIRES: the key is in memory.
-  bool holds(ShardEngine& engine, const object::Key& key) const;
+  bool holds(ShardEnv& env, const object::Key& key) const;
 };
 
 }  // namespace quorate::redis

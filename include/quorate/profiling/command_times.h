@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "quorate/coordinator/replication/latency_histogram.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/profiling/hot_key_tracker.h"
 #include "quorate/runtime/process.h"
 
@@ -57,15 +57,15 @@ using CommandLatencies = std::map<uint16_t, coordinator::LatencyHistogram>;  // 
 class CommandTimes {
  public:
   // Scripts run their commands as `script_client`.
-  CommandTimes(ShardEngine& engine, const ClientState& script_client)
-      : engine_(engine), script_client_(script_client) {}
+  CommandTimes(ShardEnv& env, const ClientState& script_client)
+      : env_(env), script_client_(script_client) {}
 
   // Returns how many calls this call's duration represents, or 0 if it should not be timed.
   unsigned weight(const CommandSpec& spec, size_t args) {
     // ScriptRun times a script on the shard where it runs.
     if (spec.has(command_flag::kNoMandatoryKeys)) return 0;
     if (!spec.has(command_flag::kConstantTime) || args > kFewArguments || times_all_) return 1;
-    if (engine_.statistics().calls[spec.id] <= kTimedFirst) return 1;
+    if (env_.statistics().calls[spec.id] <= kTimedFirst) return 1;
     if (--until_sample_ != 0) [[likely]]
       return 0;
     until_sample_ = kSampled;
@@ -94,7 +94,7 @@ class CommandTimes {
   static constexpr uint64_t kTimedFirst = 1000;  // counted per command
   static constexpr size_t kFewArguments = 16;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const ClientState& script_client_;
   std::unique_ptr<runtime::Clock> clock_ = runtime::make_system_clock();
   unsigned until_sample_ = kSampled;
@@ -102,7 +102,7 @@ class CommandTimes {
   std::array<std::deque<LoggedCommand>, kCommandLogs> logs_;  // newest entry first
   LatencyEvents events_;
   CommandLatencies latencies_;
-  HotKeyTracker hot_keys_{engine_};
+  HotKeyTracker hot_keys_{env_, [this] { update_sampling(); }};
 };
 
 // Returns whether argument `i` is a credential. Logs show kRedacted in its place.

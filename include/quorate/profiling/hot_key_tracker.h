@@ -7,6 +7,7 @@
 #include <array>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -19,7 +20,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 struct WeightedKey {
   std::string name;
@@ -84,7 +85,9 @@ struct HotKeyReport {
 
 class HotKeyTracker {
  public:
-  explicit HotKeyTracker(ShardEngine& engine) : engine_(engine) {}
+  // `toggled` is called when the tracking starts or stops.
+  HotKeyTracker(ShardEnv& env, std::function<void()> toggled)
+      : env_(env), toggled_(std::move(toggled)) {}
 
   bool active() const { return report_.active; }
   // Discards the previous results.
@@ -100,7 +103,8 @@ class HotKeyTracker {
  private:
   void read_clocks();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const std::function<void()> toggled_;
   HotKeyReport report_;
   bool selects_all_slots_ = true;
   uint64_t started_us_ = 0;

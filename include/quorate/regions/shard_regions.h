@@ -19,24 +19,32 @@
 
 #include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/engine/client_state.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/regions/link_connector.h"
 #include "quorate/regions/region_stats.h"
 
 namespace quorate::redis {
 
-struct LinkRequest;
 class RegionCatchUp;
 class RegionContext;
 class RegionInbox;
 class RegionLink;
 class RegionRegistrar;
 class RegionRouter;
+class SessionTable;
+struct LinkRequest;
 
 class ShardRegions final : private coordinator::LinkedRegions, private storage::StoreSubscriber {
  public:
-  // REQUIRES: the engine has a shard_cluster() without a view, and outlives this object.
-  ShardRegions(ShardEngine& engine, LinkConnector connector);
+  struct Parts {
+    KeyEvents& key_events;
+    SessionTable& sessions;
+    Sharded<ShardRegions> all;
+  };
+
+  // REQUIRES: the shard has a shard_cluster() without a view, and outlives this object.
+  ShardRegions(DispatchEnv& env, const Parts& parts, LinkConnector connector);
   ~ShardRegions() override;
   ShardRegions(const ShardRegions&) = delete;
   ShardRegions& operator=(const ShardRegions&) = delete;
@@ -44,7 +52,7 @@ class ShardRegions final : private coordinator::LinkedRegions, private storage::
   // ---- for the owner
 
   void settings_changed();
-  // Call it after ShardEngine::commit_turn().
+  // Call it after ShardEnv::commit_turn().
   void end_turn() {
     if (!links_.empty()) [[unlikely]]
       end_turn_of_links();
@@ -92,7 +100,7 @@ class ShardRegions final : private coordinator::LinkedRegions, private storage::
   void serve_hello(const LinkRequest& request, Done done);
   void serve_region(const LinkRequest& request, Done done);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const bool started_with_links_;
   const std::unique_ptr<RegionContext> context_;
   const std::unique_ptr<RegionRouter> router_;

@@ -20,7 +20,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class CommandTimes;
+class ScriptLibrary;
 
 struct FunctionLibrary {
   struct Function {
@@ -36,7 +37,8 @@ class FunctionLibraries {
  public:
   using ByName = std::map<std::string, std::shared_ptr<const FunctionLibrary>, std::less<>>;
 
-  explicit FunctionLibraries(ShardEngine& engine) : engine_(engine) {}
+  FunctionLibraries(ScriptLibrary& scripts, CommandTimes& times)
+      : scripts_(scripts), times_(times) {}
 
   // load() runs the code of a library, which registers its functions, and returns the library
   // without installing it. An error is the text of an error reply. With Replace::yes the library
@@ -65,7 +67,8 @@ class FunctionLibraries {
                                                               const std::string& code,
                                                               uint64_t timeout_us) const;
 
-  ShardEngine& engine_;
+  ScriptLibrary& scripts_;
+  CommandTimes& times_;
   std::shared_ptr<const cluster::SharedTexts> sources_;
   ByName libraries_;
   std::set<std::string> deleted_;

@@ -74,7 +74,9 @@ class ScriptLibrary {
 
   // REQUIRES: `random` outlives the library.
   ScriptLibrary(std::string redis_version, runtime::Random& random)
-      : redis_version_(std::move(redis_version)), random_(random) {}
+      : redis_version_(std::move(redis_version)), random_(random) {
+    client_.is_script = true;
+  }
 
   static std::string digest_of(std::string_view text);
 

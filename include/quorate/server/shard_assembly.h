@@ -1,5 +1,5 @@
 // ShardAssembly constructs, owns and connects everything that serves Redis commands on one shard:
-// the ShardEngine, the sessions, and the services that commands find through the engine.
+// the ShardEngine, the sessions and the services. It gives each service the others that it uses.
 //
 // It is the only class that knows all of them. So it defines the order in which they end a turn and
 // in which they receive new settings and views. The server, the simulator and the tests of commands
@@ -45,6 +45,11 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   void publish_events(const redis::Request& request) override;
   void discard_events() override;
 
+  // The constructor calls these in this order.
+  void make_listeners();
+  void make_runner();
+  void make_sessions();
+
   void end_turn();
   void every_second();
   void apply_key_event_classes();
@@ -57,7 +62,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // A member may use those before it in its destructor.
   redis::ShardEngine engine_;
   std::unique_ptr<redis::AclUsers> users_;
-  std::unique_ptr<redis::AclLog> acl_log_;
+  std::unique_ptr<redis::AccessControl> access_;
   std::unique_ptr<redis::CommandTimes> times_;
   std::unique_ptr<redis::KeyWaits> key_waits_;
   std::unique_ptr<redis::PeerKeyWaits> peer_key_waits_;         // null before serve_peers()
@@ -85,7 +90,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::RuleChanges> rule_changes_;
   std::unique_ptr<redis::SpanningWrites> spanning_writes_;
   std::unique_ptr<TombstoneBackpressure> tombstones_;
-  redis::AutomaticRules automatic_rules_{engine_};
+  std::unique_ptr<redis::AutomaticRules> automatic_rules_;
   redis::RefusalWatch refusals_;
   bool has_view_ = false;
   unsigned seconds_ = 0;

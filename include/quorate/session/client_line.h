@@ -12,7 +12,7 @@
 namespace quorate::redis {
 
 // The line ends with a newline.
-std::string client_line(const ShardEngine& engine, const Session& session, uint64_t now_ms);
+std::string client_line(const ShardEnv& env, const Session& session, uint64_t now_ms);
 std::string client_flags(const Session& session);
 // Returns the name of the client's ACL user.
 std::string_view user_name_of(const ClientState& client);

@@ -11,10 +11,13 @@
 #include <string>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
+
+class AclUsers;
+class SessionTable;
 
 struct KeyListing {
   std::vector<std::string> request;  // for the first page
@@ -31,6 +34,7 @@ struct KeyListing {
 
 // `done` receives the number of removed keys, or the text of an error reply.
 using KeysRemoved = std::move_only_function<void(const std::expected<uint64_t, std::string>&)>;
-void remove_listed_keys(ShardEngine& engine, KeyListing listing, KeysRemoved done);
+void remove_listed_keys(ShardEnv& env, SessionTable& sessions, const AclUsers& users,
+                        KeyListing listing, KeysRemoved done);
 
 }  // namespace quorate::redis

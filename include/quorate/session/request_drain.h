@@ -12,9 +12,9 @@ namespace quorate::redis {
 inline constexpr uint64_t kWriteDrainUs = 5'000'000;
 
 // Waits for the writes that began before a CLIENT PAUSE, or for the end of that pause.
-runtime::Async<bool> drain_writes(ShardEngine& engine, SessionTable& sessions);
+runtime::Async<bool> drain_writes(ShardEnv& env, SessionTable& sessions);
 // Holds back new requests for the keys that a change of the colocation rules moves (PlacementGate),
 // and waits for the requests that have already begun. See RuleChanges::Drain.
-runtime::Async<bool> drain_for_new_rules(ShardEngine& engine, SessionTable& sessions);
+runtime::Async<bool> drain_for_new_rules(ShardEnv& env, SessionTable& sessions);
 
 }  // namespace quorate::redis

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/sharded.h"
 #include "quorate/session/connection/client_pause.h"
 #include "quorate/session/connection/connection.h"
@@ -16,12 +17,18 @@
 
 namespace quorate::redis {
 
+class AccessControl;
 class BlockingPop;
+class KeyMover;
 class PopParking;
+class SpanningWrites;
 
 class RequestPath {
  public:
   struct Services {
+    AccessControl& access;
+    KeyMover& key_mover;
+    SpanningWrites& spanning_writes;
     DefinitionRefresh& definitions;
     ClientPause& pause;
     TurnLimit& turn_limit;
@@ -55,7 +62,7 @@ class RequestPath {
   Dispatch exec(const Request& request);
 
   Connection& connection_;
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   ClientState& client_;
   const Services& services_;
   RequestRouter router_{connection_, services_.routing};

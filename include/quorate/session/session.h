@@ -18,6 +18,7 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/session/connection/connection.h"
 #include "quorate/session/connection/turn_input.h"
@@ -37,7 +38,7 @@ class Session final : public Connection, private TurnInput::Reader {
   };
 
   // REQUIRES: `services` outlives all calls.
-  Session(ShardEngine& engine, const Services& services, std::unique_ptr<runtime::Stream> stream,
+  Session(DispatchEnv& env, const Services& services, std::unique_ptr<runtime::Stream> stream,
           uint64_t client_id, InternalClient internal_client);
 
   void start();
@@ -65,7 +66,7 @@ class Session final : public Connection, private TurnInput::Reader {
   // Applies a change of the ACL users, and ends what the client may no longer do. With
   // `reauthenticate` a client whose user has changed loses its authentication.
   void refresh_user(bool reauthenticate);
-  // Updates the limits of the parser and the connection from the engine's settings.
+  // Updates the limits of the parser and the connection from the shard's settings.
   void update_limits();
 
   // Connection

@@ -17,6 +17,7 @@
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/engine/connected_clients.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
 #include "quorate/session/connection/client_pause.h"
@@ -32,11 +33,13 @@ class DirectRequests;
 class Forwarder;
 class PeerRequests;
 class PopParking;
+class ShardEngine;
 class TurnBatches;
 
 class SessionTable final : public ConnectedClients {
  public:
-  // `replica_left` is called when the connection of a Redis replica has closed.
+  // It passes the services of `engine` to the parts of the sessions that use them. `replica_left`
+  // is called when the connection of a Redis replica has closed.
   SessionTable(ShardEngine& engine, std::function<void(uint64_t client_id)> replica_left);
   ~SessionTable() override;
   SessionTable(const SessionTable&) = delete;
@@ -104,19 +107,22 @@ class SessionTable final : public ConnectedClients {
   void follow_rules(const cluster::Colocation& state, bool has_served);
 
  private:
+  static ClientPause& pause_of(ShardEngine& engine);
+  static Forwarder& forwarder_of(ShardEngine& engine);
+  static PopParking& parking_of(ShardEngine& engine);
   void remove(uint64_t client_id);
   // Returns a copy of the matching sessions, for a loop that may close some of them.
   template <class Predicate>
   std::vector<std::shared_ptr<Session>> sessions_where(Predicate matches) const;
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   std::function<void(uint64_t client_id)> replica_left_;
   Connection::Shared connections_;
   TurnLimit turn_limit_;
   TurnInput turn_input_;
   ClientPause pause_;
-  DefinitionRefresh definitions_{engine_};
-  PlacementGate gate_{engine_, connections_};
+  DefinitionRefresh definitions_{env_};
+  PlacementGate gate_;
   CompletedScripts completed_scripts_;
   std::unique_ptr<TurnBatches> turn_batches_;
   std::unique_ptr<PopParking> parking_;

@@ -23,22 +23,23 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class SessionTable;
+class ShardEnv;
 
 class WaitRequest {
  public:
   // Returns the reply for a connection that has written nothing: the number of healthy replicas.
-  static unsigned healthy_replicas(ShardEngine& engine);
+  static unsigned healthy_replicas(ShardEnv& env);
 
   // `copies` has no value if CLIENT UNBLOCK has ended the wait with an error.
   using Ended = std::move_only_function<void(std::optional<unsigned> copies)>;
   // `client` is used only during this call, and later found by its id. A `timeout_ms` of 0 means no
   // timeout.
-  static void start(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
-                    Ended ended);
+  static void start(ShardEnv& env, const SessionTable& sessions, ClientState& client,
+                    int64_t wanted, uint64_t timeout_ms, Ended ended);
 
-  WaitRequest(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
-              Ended ended);
+  WaitRequest(ShardEnv& env, const SessionTable& sessions, ClientState& client, int64_t wanted,
+              uint64_t timeout_ms, Ended ended);
   runtime::Async<void> run();
 
  private:
@@ -67,7 +68,8 @@ class WaitRequest {
   unsigned copies() const;
   bool are_enough(unsigned copies) const { return static_cast<int64_t>(copies) >= wanted_; }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const SessionTable& sessions_;
   const uint64_t client_id_;
   const int64_t wanted_;
   Ended ended_;

@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/async.h"
 #include "quorate/snapshot/snapshot_participant.h"
 
@@ -25,7 +25,7 @@ class SnapshotBarrier {
   using IsUnchanged = std::function<bool()>;
 
   // `prepare` is the first request, without an id and without slots.
-  SnapshotBarrier(ShardEngine& engine, const SnapshotRequest& prepare,
+  SnapshotBarrier(ShardEnv& env, SnapshotParticipant& snapshots, const SnapshotRequest& prepare,
                   IsUnchanged is_unchanged = nullptr);
 
   // Returns Kind::done or the most severe refusal, in the turn of the last call of `is_unchanged`.
@@ -57,7 +57,8 @@ class SnapshotBarrier {
   // Sends all steps at once, and returns the most severe response.
   runtime::Async<SnapshotResponse> run_round(std::vector<Step> steps);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SnapshotParticipant& snapshots_;
   SnapshotRequest request_;  // for `prepare`, without slots
   const IsUnchanged is_unchanged_;
   std::vector<Destination> shards_;

@@ -18,6 +18,9 @@
 
 namespace quorate::redis {
 
+class FunctionLibraries;
+class SnapshotParticipant;
+
 class SnapshotDump {
  public:
   // Is called once the file is complete and synced, or with an error.
@@ -26,8 +29,9 @@ class SnapshotDump {
   // of starting over at a new instant.
   using Begun = std::function<void()>;
 
-  SnapshotDump(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-               DumpFor purpose, std::optional<RdbOrigin> origin, Begun begun, Ended ended);
+  SnapshotDump(ShardEnv& env, SnapshotParticipant& snapshots, const FunctionLibraries& functions,
+               runtime::Executor& disk, std::shared_ptr<runtime::File> file, DumpFor purpose,
+               std::optional<RdbOrigin> origin, Begun begun, Ended ended);
   SnapshotDump(const SnapshotDump&) = delete;
   SnapshotDump& operator=(const SnapshotDump&) = delete;
 
@@ -58,9 +62,11 @@ class SnapshotDump {
   // Writes run in the order in which these coroutines are started.
   runtime::Async<runtime::Status> on_disk(Write write);
   void end_barrier();
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SnapshotParticipant& snapshots_;
+  const FunctionLibraries& functions_;
   runtime::Executor& disk_;
   const std::shared_ptr<Output> output_;
   const DumpFor purpose_;

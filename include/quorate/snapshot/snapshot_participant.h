@@ -15,12 +15,13 @@
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/routing/destination.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/snapshot/snapshot_messages.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 class ShardSnapshot;
 
 // How much of a shard's changes a replication stream has yet to get.
@@ -41,9 +42,11 @@ class SnapshotParticipant {
   // the usual delay. Returns what has not arrived there yet.
   using FlushStream = std::function<StreamLag(const std::optional<object::NodeId>& node)>;
 
-  SnapshotParticipant(ShardEngine& engine, PauseClients pause_clients,
-                      DetailsOmitted details_omitted, FlushStream flush_stream)
-      : engine_(engine),
+  SnapshotParticipant(DispatchEnv& env, Sharded<SnapshotParticipant> all,
+                      PauseClients pause_clients, DetailsOmitted details_omitted,
+                      FlushStream flush_stream)
+      : env_(env),
+        all_(all),
         pause_clients_(std::move(pause_clients)),
         details_omitted_(std::move(details_omitted)),
         flush_stream_(std::move(flush_stream)) {}
@@ -76,7 +79,8 @@ class SnapshotParticipant {
   void set_paused(Part& part, bool paused);
   void end(uint64_t id);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const Sharded<SnapshotParticipant> all_;
   const PauseClients pause_clients_;
   const DetailsOmitted details_omitted_;
   const FlushStream flush_stream_;

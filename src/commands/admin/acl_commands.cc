@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_text.h"
 #include "quorate/acl/acl_users.h"
@@ -61,14 +62,14 @@ constexpr std::array<std::string_view, 24> kAclHelp{
 // Applies further rules to the user's rules. An error is the text that follows "ERR " in the reply.
 runtime::Result<std::string> with_rules(const std::string& name, const std::string* rules,
                                         const std::vector<std::string>& further,
-                                        const ShardEngine& engine, bool all_channels) {
+                                        const ShardEnv& env, bool all_channels) {
   AclUser user(name, all_channels);
   if (rules != nullptr) {
-    auto known = user_of(name, *rules, engine.commands());
+    auto known = user_of(name, *rules, env.commands());
     if (known) user = *std::move(known);
   }
   const std::vector<std::string_view> views(further.begin(), further.end());
-  if (auto status = user.apply(views, engine.commands()); !status) {
+  if (auto status = user.apply(views, env.commands()); !status) {
     return std::unexpected(status.error());
   }
   std::string text = user.text();
@@ -84,7 +85,7 @@ bool is_user_name(std::string_view name) {
 // Commits a change of users and replies OK, unless another member could not parse their rules.
 void commit_rules(CommandContext& context, TextChange change) {
   auto checked = [change = std::move(change),
-                  is_upgraded = can_share_database_rules(context.engine.cluster().view())](
+                  is_upgraded = can_share_database_rules(context.env.cluster().view())](
                      const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
     auto changes = change(users);
     if (!changes || is_upgraded) return changes;
@@ -150,10 +151,11 @@ void write_log_entry(ReplyWriter& reply, const AclLog::Entry& entry, uint64_t no
 
 // The members of a cluster keep all users anyway.
 void mark_imported_user(CommandContext& context, const std::string& name) {
-  if (context.engine.users().find(name) == nullptr) return context.reply.error("ERR no such user");
-  if (!context.engine.cluster().view().alone()) return context.reply.ok();
+  if (engine_of(context).users().find(name) == nullptr)
+    return context.reply.error("ERR no such user");
+  if (!context.env.cluster().view().alone()) return context.reply.ok();
   change_settings(
-      context.engine,
+      engine_of(context),
       [name](const cluster::MemberList& members) {
         return std::vector{cluster::import_mark(members, name, true)};
       },
@@ -171,18 +173,18 @@ void acl_setuser_command(CommandContext& context) {
   if (rules.size() == 1 && rules[0] == cluster::kImportedUserRule)
     return mark_imported_user(context, name);
   // This runs on the control thread, which serialises all changes of users.
-  auto change = [name, &engine = context.engine,
+  auto change = [name, &env = context.env,
                  rules = std::vector<std::string>(rules.begin(), rules.end()),
-                 all_channels = context.engine.settings().all_channels,
-                 normally = default_rules(context.engine.settings().password)](
+                 all_channels = context.env.settings().all_channels,
+                 normally = default_rules(context.env.settings().password)](
                     const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
     const auto known = users.find(name);
     const std::string* now = known == users.end() ? nullptr : &known->second;
     if (now == nullptr && name == kDefaultUser) now = &normally;
-    auto changed = with_rules(name, now, rules, engine, all_channels);
+    auto changed = with_rules(name, now, rules, env, all_channels);
     if (!changed) return std::unexpected(changed.error());
     for (const std::string& rule : rules) {
-      if (rule.starts_with('>')) engine.control().cluster().note_password(rule.substr(1));
+      if (rule.starts_with('>')) env.control().cluster().note_password(rule.substr(1));
     }
     return cluster::SharedTexts{{name, *std::move(changed)}};
   };
@@ -195,8 +197,9 @@ void acl_deluser_command(CommandContext& context) {
   if (names.contains(std::string(kDefaultUser))) {
     return context.reply.error("ERR The 'default' user cannot be removed");
   }
-  const auto known = std::ranges::count_if(
-      names, [&](const std::string& name) { return context.engine.users().find(name) != nullptr; });
+  const auto known = std::ranges::count_if(names, [&](const std::string& name) {
+    return engine_of(context).users().find(name) != nullptr;
+  });
   auto change = [names](const cluster::SharedTexts& users) {
     cluster::SharedTexts deleted;
     for (const std::string& name : names) {
@@ -209,11 +212,11 @@ void acl_deluser_command(CommandContext& context) {
 }
 
 void acl_load_command(CommandContext& context) {
-  auto change = [&engine = context.engine, all_channels = context.engine.settings().all_channels](
+  auto change = [&env = context.env, all_channels = context.env.settings().all_channels](
                     const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
-    const auto lines = engine.control().settings().read_users();
+    const auto lines = env.control().settings().read_users();
     if (!lines) return std::unexpected(lines.error());
-    auto changes = read_users(*lines, "aclfile", all_channels, engine.commands());
+    auto changes = read_users(*lines, "aclfile", all_channels, env.commands());
     // Users that are not in the file are deleted.
     if (changes) {
       for (const auto& [name, rules] : users) changes->emplace(name, std::string());
@@ -225,7 +228,8 @@ void acl_load_command(CommandContext& context) {
 
 void acl_save_command(CommandContext& context) {
   cluster::SharedTexts users;
-  for (const auto& [name, user] : context.engine.users().all()) users.emplace(name, user->text());
+  for (const auto& [name, user] : engine_of(context).users().all())
+    users.emplace(name, user->text());
   ask_control(
       context,
       [lines = user_lines(users)](ServerControl& control) {
@@ -241,19 +245,19 @@ void acl_whoami_command(CommandContext& context) {
 }
 
 void acl_users_command(CommandContext& context) {
-  const auto& users = context.engine.users().all();
+  const auto& users = engine_of(context).users().all();
   context.reply.array(users.size());
   for (const auto& [name, user] : users) context.reply.bulk(name);
 }
 
 void acl_list_command(CommandContext& context) {
-  const auto& users = context.engine.users().all();
+  const auto& users = engine_of(context).users().all();
   context.reply.array(users.size());
   for (const auto& [name, user] : users) context.reply.bulk("user " + name + " " + user->text());
 }
 
 void acl_getuser_command(CommandContext& context) {
-  const auto user = context.engine.users().find(context.args[2]);
+  const auto user = engine_of(context).users().find(context.args[2]);
   if (user == nullptr) return context.reply.null();
   ReplyWriter& reply = context.reply;
   const bool with_databases = user->has_database_rules();
@@ -276,18 +280,18 @@ void acl_getuser_command(CommandContext& context) {
 }
 
 void acl_dryrun_command(CommandContext& context) {
-  const auto user = context.engine.users().find(context.args[2]);
+  const auto user = engine_of(context).users().find(context.args[2]);
   if (user == nullptr) {
     return context.reply.error("ERR User '" + std::string(context.args[2]) + "' not found");
   }
   const Args args = context.args.subspan(3);
-  const CommandSpec* const spec = context.engine.commands().find(args);
+  const CommandSpec* const spec = context.env.commands().find(args);
   if (spec == nullptr) {
     return context.reply.error("ERR Command '" + std::string(args[0]) + "' not found");
   }
   if (!spec->arity_fits(args.size())) return context.reply.error(wrong_arity_text(*spec));
-  const uint16_t db = context.engine.databases().shown(context.db);
-  const auto denial = user->denial(*spec, args, database_for_acl(context.engine, db));
+  const uint16_t db = context.env.databases().shown(context.db);
+  const auto denial = user->denial(*spec, args, database_for_acl(engine_of(context), db));
   if (!denial) return context.reply.ok();
   context.reply.bulk(fmt::format("User {} has no permissions to {}", user->name(),
                                  dry_run_text(*denial, *spec, args)));
@@ -298,14 +302,15 @@ void acl_log_command(CommandContext& context) {
   size_t shown = kLogEntriesShown;
   if (context.args.size() == 3) {
     if (same_name(context.args[2], "RESET")) {
-      return do_on_all_shards(context, [](ShardEngine& engine) { engine.acl_log().clear(); });
+      return do_on_all_shards<ShardEngine>(
+          context, [](ShardEngine& engine) { engine.access().log().clear(); });
     }
     const auto count = integer_argument(context, 2);
     if (!count) return;
     shown = static_cast<size_t>(std::max<int64_t>(*count, 0));
   }
-  reply_from_shards<AclLog::Entries>(
-      context, [](ShardEngine& engine) { return engine.acl_log().entries(); },
+  reply_from_shards<AclLog::Entries, ShardEngine>(
+      context, [](ShardEngine& engine) { return engine.access().log().entries(); },
       [shown, now_ms = context.now_ms()](ReplyWriter& reply, const auto& shards) {
         const AclLog::Entries& entries = shards[0];
         const size_t count = std::min(shown, entries.size());
@@ -330,7 +335,7 @@ void acl_cat_command(CommandContext& context) {
   const auto add = [&](const CommandSpec& spec) {
     if ((spec.categories & *category) != 0) names.push_back(spec.full_name);
   };
-  for (const CommandSpec& spec : context.engine.commands().commands()) {
+  for (const CommandSpec& spec : context.env.commands().commands()) {
     if (spec.subcommands.empty()) add(spec);
     std::ranges::for_each(spec.subcommands, add);
   }
@@ -352,7 +357,7 @@ void acl_genpass_command(CommandContext& context) {
   }
   const auto digits = static_cast<size_t>((bits + 3) / 4);
   std::vector<unsigned char> bytes((digits + 1) / 2);
-  context.engine.random().fill(bytes);
+  context.env.random().fill(bytes);
   context.reply.bulk(object::to_hex(bytes).substr(0, digits));
 }
 

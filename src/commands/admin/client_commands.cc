@@ -72,12 +72,12 @@ std::string lines_with_ids(const std::vector<uint64_t>& ids, const ClientLines& 
 // Runs a command for all nodes on the other nodes first, unless it comes from one.
 NodeCalls run_on_others_if(bool all_nodes, CommandContext& context) {
   if (!all_nodes || context.slots != nullptr) return {};
-  return run_admin_command(context.engine, context.args);
+  return run_admin_command(context.env, context.args);
 }
 
 // Each line ends with the field `node`. This node's clients come first.
 void list_on_all_nodes(CommandContext& context, const ClientFilter& filter) {
-  auto list_here = [&engine = context.engine, filter,
+  auto list_here = [&engine = engine_of(context), filter,
                     finish = context.defer()](const NodeResponses& responses) mutable {
     if (const auto failure = first_failure(engine, responses)) {
       return finish([&](ReplyWriter& reply) { reply.error("TRYAGAIN " + *failure); });
@@ -210,9 +210,9 @@ void client_id_command(CommandContext& context) {
 }
 
 void client_info_command(CommandContext& context) {
-  const auto session = context.engine.sessions().find(context.client->id);
+  const auto session = engine_of(context).sessions().find(context.client->id);
   if (session == nullptr) return context.reply.null();  // It disconnected during EXEC.
-  context.reply.verbatim("txt", client_line(context.engine, *session, context.now_ms()));
+  context.reply.verbatim("txt", client_line(engine_of(context), *session, context.now_ms()));
 }
 
 // `caller` is null if the command has come from another node.
@@ -242,23 +242,24 @@ void client_kill_command(CommandContext& context) {
   const Args args = context.args;
   const bool by_address = args.size() == 3;
   const std::string_view address_options[] = {"ADDR", args[2], "SKIPME", "NO"};
-  const auto parsed = ClientFilter::parse(
-      context, by_address ? Args(address_options) : args.subspan(2), ClientFilter::Command::kill);
+  const auto parsed = ClientFilter::parse(context, engine_of(context).users(),
+                                          by_address ? Args(address_options) : args.subspan(2),
+                                          ClientFilter::Command::kill);
   if (!parsed) return context.reply.error(parsed.error());
-  const bool is_cluster_wide = !by_address && acts_as_one_server(context.engine);
+  const bool is_cluster_wide = !by_address && acts_as_one_server(engine_of(context));
   const NodeCalls calls = run_on_others_if(parsed->all_nodes().value_or(is_cluster_wide), context);
-  context.engine.coroutines().start(
-      kill_after(calls, context.engine, *parsed, by_address, context.client, context.defer()));
+  context.env.coroutines().start(
+      kill_after(calls, engine_of(context), *parsed, by_address, context.client, context.defer()));
 }
 
 void client_list_command(CommandContext& context) {
-  const auto filter =
-      ClientFilter::parse(context, context.args.subspan(2), ClientFilter::Command::list);
+  const auto filter = ClientFilter::parse(context, engine_of(context).users(),
+                                          context.args.subspan(2), ClientFilter::Command::list);
   if (!filter) return context.reply.error(filter.error());
   if (filter->all_nodes().value_or(false)) return list_on_all_nodes(context, *filter);
   if (filter->ids().empty())
-    return reply_lines(context.engine, context.defer(), all_lines, *filter);
-  reply_lines(context.engine, context.defer(), std::bind_front(lines_with_ids, filter->ids()),
+    return reply_lines(engine_of(context), context.defer(), all_lines, *filter);
+  reply_lines(engine_of(context), context.defer(), std::bind_front(lines_with_ids, filter->ids()),
               *filter);
 }
 
@@ -316,12 +317,12 @@ void client_unblock_command(CommandContext& context) {
   }
   const auto id = integer_argument(context, 2);
   if (!id) return;
-  context.engine.on_every_shard<bool>(
+  engine_of(context).on_every_shard<bool>(
       [id = static_cast<uint64_t>(*id), as_error](ShardEngine& engine) {
         const auto session = engine.sessions().find(id);
         return session != nullptr && session->unblock_client(as_error);
       },
-      [&here = context.engine, id = std::string(args[2]), as_error,
+      [&here = engine_of(context), id = std::string(args[2]), as_error,
        asks_others = context.slots == nullptr,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
         const bool is_here = std::ranges::contains(unblocked, true);

@@ -8,7 +8,7 @@
 
 #include "quorate/acl/acl_users.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/words.h"
@@ -21,7 +21,7 @@ using ParsedCondition = std::expected<ClientFilter::Condition, std::string>;
 
 ClientFilter::Condition client_has(std::function<std::string_view(const ClientState&)> property,
                                    std::string_view value) {
-  return [property = std::move(property), value = std::string(value)](const ShardEngine&,
+  return [property = std::move(property), value = std::string(value)](const ShardEnv&,
                                                                       const Session& session) {
     return !value.empty() && property(session.client()) == value;
   };
@@ -52,7 +52,7 @@ ParsedCondition age_condition(std::string_view name, std::string_view value,
   if (!seconds)
     return std::unexpected(fmt::format("ERR {} is not an integer or out of range", name));
   if (*seconds < 1) return std::unexpected(fmt::format("ERR {} should be greater than 0", name));
-  return [=, age_s = static_cast<uint64_t>(*seconds)](const ShardEngine&, const Session& session) {
+  return [=, age_s = static_cast<uint64_t>(*seconds)](const ShardEnv&, const Session& session) {
     return (now_ms - std::min(now_ms, session.client().*since_ms)) / 1000 >= age_s;
   };
 }
@@ -63,8 +63,8 @@ ParsedCondition database_condition(std::string_view value, int64_t databases) {
   if (*db < 0 || *db >= databases) {
     return std::unexpected(fmt::format("ERR DB number should be between 0 and {}", databases - 1));
   }
-  return [db](const ShardEngine& engine, const Session& session) {
-    return engine.databases().shown(session.client().db) == db;
+  return [db](const ShardEnv& env, const Session& session) {
+    return env.databases().shown(session.client().db) == db;
   };
 }
 
@@ -73,16 +73,15 @@ ParsedCondition flags_condition(std::string_view value) {
     return std::unexpected(
         fmt::format("ERR Unknown flags found in the provided filter: {}", value));
   }
-  return
-      [wanted = std::set(value.begin(), value.end())](const ShardEngine&, const Session& session) {
-        const std::string flags = client_flags(session);
-        return std::ranges::all_of(wanted, [&](char flag) { return flags.contains(flag); });
-      };
+  return [wanted = std::set(value.begin(), value.end())](const ShardEnv&, const Session& session) {
+    const std::string flags = client_flags(session);
+    return std::ranges::all_of(wanted, [&](char flag) { return flags.contains(flag); });
+  };
 }
 
 // `option` is in lower case.
-ParsedCondition client_condition(const CommandContext& context, std::string_view option,
-                                 std::string_view value) {
+ParsedCondition client_condition(const CommandContext& context, const AclUsers& users,
+                                 std::string_view option, std::string_view value) {
   if (option == "maxage")
     return age_condition(option, value, &ClientState::connected_ms, context.now_ms());
   if (option == "idle")
@@ -96,17 +95,16 @@ ParsedCondition client_condition(const CommandContext& context, std::string_view
   if (option == "ip") return client_has(client_ip, value);
   if (option == "type") return type_condition(value);
   if (option == "flags") return flags_condition(value);
-  if (option == "db") return database_condition(value, context.engine.settings().databases);
+  if (option == "db") return database_condition(value, context.env.settings().databases);
   if (option == "user") {
-    if (context.engine.users().find(value) != nullptr) return client_has(user_name_of, value);
+    if (users.find(value) != nullptr) return client_has(user_name_of, value);
     return std::unexpected(fmt::format("ERR No such user '{}'", value));
   }
   if (option != "capa") return std::unexpected(std::string(kSyntaxError));
   if (value != "r") {
     return std::unexpected(fmt::format("ERR Unknown capa found in the provided filter: {}", value));
   }
-  return
-      [](const ShardEngine&, const Session& session) { return session.client().accepts_redirect; };
+  return [](const ShardEnv&, const Session& session) { return session.client().accepts_redirect; };
 }
 
 // Parses the integers at the start of `words`.
@@ -129,7 +127,8 @@ std::expected<std::vector<uint64_t>, std::string> client_ids(Args words,
 }  // namespace
 
 std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContext& context,
-                                                             Args options, Command command) {
+                                                             const AclUsers& users, Args options,
+                                                             Command command) {
   ClientFilter filter;
   bool skips_caller = command == Command::kill;
   for (size_t at = 0; at < options.size(); at += 2) {
@@ -146,10 +145,10 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
       at += ids->size() - 1;
       if (option == "id") filter.ids_ = *ids;
       filter.conditions_[option] = [all = std::set(ids->begin(), ids->end())](
-                                       const ShardEngine&, const Session& session) {
+                                       const ShardEnv&, const Session& session) {
         return all.contains(session.client().id);
       };
-    } else if (auto condition = client_condition(context, option, value)) {
+    } else if (auto condition = client_condition(context, users, option, value)) {
       filter.conditions_[option] = *std::move(condition);
     } else {
       return std::unexpected(condition.error());
@@ -160,11 +159,11 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
   return filter;
 }
 
-bool ClientFilter::matches(const ShardEngine& engine, const Session& session) const {
+bool ClientFilter::matches(const ShardEnv& env, const Session& session) const {
   if (session.client().is_internal || session.client().id == skipped_id_) return false;
   if (session.is_closing()) return false;
   return std::ranges::all_of(conditions_, [&](const auto& each) {
-    return each.second(engine, session) != each.first.starts_with("not-");
+    return each.second(env, session) != each.first.starts_with("not-");
   });
 }
 

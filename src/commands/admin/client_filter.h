@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/acl/acl_users.h"
 #include "quorate/session/session.h"
 
 namespace quorate::redis {
@@ -19,13 +20,14 @@ namespace quorate::redis {
 class ClientFilter {
  public:
   enum class Command : uint8_t { list, kill };
-  using Condition = std::function<bool(const ShardEngine&, const Session&)>;
+  using Condition = std::function<bool(const ShardEnv&, const Session&)>;
 
   // The error is the text of a reply.
-  static std::expected<ClientFilter, std::string> parse(const CommandContext& context, Args options,
+  static std::expected<ClientFilter, std::string> parse(const CommandContext& context,
+                                                        const AclUsers& users, Args options,
                                                         Command command);
 
-  bool matches(const ShardEngine& engine, const Session& session) const;
+  bool matches(const ShardEnv& env, const Session& session) const;
   // Whether the option NODES is ALL. It is unset without that option.
   std::optional<bool> all_nodes() const { return all_nodes_; }
   // The arguments of ID in their order, or none.

@@ -19,7 +19,7 @@
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/key_walk.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"
@@ -92,7 +92,7 @@ using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Requ
 // Writes an error reply unless the node presents itself as a cluster. A lone node does not, because
 // clients would then restrict their multi-key commands and use only database 0.
 bool is_cluster(CommandContext& context) {
-  const bool is = is_in_cluster_mode(context.engine);
+  const bool is = is_in_cluster_mode(context.env);
   if (!is) context.reply.error("ERR This instance has cluster support disabled");
   return is;
 }
@@ -105,12 +105,12 @@ void set_of_cluster(CommandContext& context, bool& flag, bool value) {
 
 ClusterReplies::Requester requester_of(const CommandContext& context) {
   return {context.reply.resp3(), context.client->encrypted, ip_part(context.client->local_address),
-          context.engine.settings().redirects, context.engine.settings().endpoint_type};
+          context.env.settings().redirects, context.env.settings().endpoint_type};
 }
 
 void reply_shared(CommandContext& context, Make make) {
   if (!is_cluster(context)) return;
-  context.reply.raw(*(context.engine.cluster().*make)(requester_of(context)));
+  context.reply.raw(*(context.env.cluster().*make)(requester_of(context)));
 }
 
 std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
@@ -145,20 +145,20 @@ std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
 // Runs `work` on the shard that owns the slot, and replies with its result.
 template <class Result>
 void on_slots_shard(CommandContext& context, uint16_t slot,
-                    std::function<void(ShardEngine&, ShardEngine::Continuation<Result>)> work,
+                    std::function<void(ShardEnv&, Continuation<Result>)> work,
                     std::function<void(ReplyWriter&, const Result&)> reply) {
   reply_from_shards<Result>(
       context,
-      [slot, work = std::move(work)](ShardEngine& engine, ShardEngine::Continuation<Result> done) {
-        if (!engine.store().shape().owns(slot)) return done({});
-        work(engine, std::move(done));
+      [slot, work = std::move(work)](ShardEnv& env, Continuation<Result> done) {
+        if (!env.store().shape().owns(slot)) return done({});
+        work(env, std::move(done));
       },
-      [owner = context.engine.scheduler().shard_of(slot), reply = std::move(reply)](
+      [owner = context.env.scheduler().shard_of(slot), reply = std::move(reply)](
           ReplyWriter& to, const std::vector<Result>& results) { reply(to, results[owner]); });
 }
 
-uint64_t keys_in(ShardEngine& engine, uint16_t db, uint16_t slot) {
-  const storage::Table& table = engine.store().table();
+uint64_t keys_in(ShardEnv& env, uint16_t db, uint16_t slot) {
+  const storage::Table& table = env.store().table();
   return table.has_database(db) ? table.counts(db, slot).live : 0;
 }
 
@@ -172,7 +172,7 @@ void cluster_help_command(CommandContext& context) {
 }
 
 void cluster_myid_command(CommandContext& context) {
-  context.reply.bulk(context.engine.control().info().node_id);
+  context.reply.bulk(context.env.control().info().node_id);
 }
 
 void cluster_slots_command(CommandContext& context) {
@@ -191,8 +191,8 @@ void cluster_info_command(CommandContext& context) {
   if (!is_cluster(context)) return;
   ask_control(
       context, [](ServerControl& control) { return control.cluster().traffic(); },
-      [view = context.engine.cluster().shared_view()](ReplyWriter& reply,
-                                                      const ClusterTraffic& traffic) {
+      [view = context.env.cluster().shared_view()](ReplyWriter& reply,
+                                                   const ClusterTraffic& traffic) {
         reply.verbatim("txt", info_text(*view, traffic));
       });
 }
@@ -231,8 +231,8 @@ void cluster_countkeysinslot_command(CommandContext& context) {
   const auto wanted = static_cast<uint16_t>(*slot);
   on_slots_shard<uint64_t>(
       context, wanted,
-      [db = context.db, wanted](ShardEngine& engine, ShardEngine::Continuation<uint64_t> done) {
-        done(keys_in(engine, db, wanted));
+      [db = context.db, wanted](ShardEnv& env, Continuation<uint64_t> done) {
+        done(keys_in(env, db, wanted));
       },
       [](ReplyWriter& reply, const uint64_t& keys) { reply.integer(static_cast<int64_t>(keys)); });
 }
@@ -249,12 +249,12 @@ void cluster_getkeysinslot_command(CommandContext& context) {
   on_slots_shard<SlotKeys>(
       context, wanted,
       [db = context.db, wanted, limit = static_cast<uint64_t>(*count)](
-          ShardEngine& engine, ShardEngine::Continuation<SlotKeys> done) {
-        const uint64_t most = std::min(limit, keys_in(engine, db, wanted));
+          ShardEnv& env, Continuation<SlotKeys> done) {
+        const uint64_t most = std::min(limit, keys_in(env, db, wanted));
         if (most == 0) return done({});
         auto found = std::make_shared<SlotKeys>();
         KeyWalk::start(
-            engine, {db, slot_begin(wanted), most},
+            env, {db, slot_begin(wanted), most},
             [found, wanted, most](Position position, std::string_view name, storage::ElementType) {
               const bool fits = slot_of(position) == wanted && found->names.size() < most;
               if (fits) found->names.emplace_back(name);
@@ -302,11 +302,9 @@ void cluster_meet_command(CommandContext& context) {
 
 // A node may not leave while it stores hints, which would be lost with it.
 void dyn_leave_command(CommandContext& context) {
-  context.engine.on_every_shard<bool>(
-      [](ShardEngine& engine) {
-        return engine.clustered() && engine.shard_cluster()->keeps_hints();
-      },
-      [&engine = context.engine,
+  context.env.on_every_shard<bool>(
+      [](ShardEnv& env) { return env.clustered() && env.shard_cluster()->keeps_hints(); },
+      [&env = context.env,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& keep) {
         if (std::ranges::contains(keep, true)) {
           return (*finish)([](ReplyWriter& reply) {
@@ -314,7 +312,7 @@ void dyn_leave_command(CommandContext& context) {
           });
         }
         ask_control(
-            engine, std::move(*finish),
+            env, std::move(*finish),
             [](ServerControl& control) { return control.cluster().leave(); }, reply_status);
       });
 }
@@ -326,11 +324,11 @@ void dyn_bootstrap_command(CommandContext& context) {
 
 void cluster_replicas_command(CommandContext& context) {
   const auto node = object::parse_node_id(context.args[2]);
-  const ClusterView& view = context.engine.cluster().view();
+  const ClusterView& view = context.env.cluster().view();
   if (!node || view.find(*node) == ClusterView::kNobody) {
     return context.reply.error("ERR Unknown node " + std::string(context.args[2]));
   }
-  const auto lines = context.engine.cluster().replicas(view.find(*node), requester_of(context));
+  const auto lines = context.env.cluster().replicas(view.find(*node), requester_of(context));
   context.reply.array(lines.size());
   for (const std::string& line : lines) context.reply.bulk(line);
 }
@@ -500,7 +498,7 @@ constexpr CommandSpec kClusterDynamoCommands[] = {
 }  // namespace
 
 void reply_cluster_nodes(CommandContext& context) {
-  context.reply.raw(*context.engine.cluster().nodes(requester_of(context)));
+  context.reply.raw(*context.env.cluster().nodes(requester_of(context)));
 }
 
 void register_cluster_commands(CommandTable& table) {

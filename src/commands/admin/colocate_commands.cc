@@ -6,6 +6,7 @@
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
@@ -30,7 +31,7 @@ runtime::Async<void> change_rules(ShardEngine& engine, RuleChanges::Edit edit, s
 
 void dyn_colocate_command(CommandContext& context) {
   const Args args = context.args;
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   if (same_name(args[1], "LIST") && args.size() == 2) {
     const cluster::Colocation& state = engine.placement().state();
     const auto& rules =

@@ -3,7 +3,7 @@
 #include <array>
 
 #include "quorate/engine/help.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -29,23 +29,23 @@ constexpr std::array<std::string_view, 14> kCommandHelp{
 };
 
 void command_command(CommandContext& context) {
-  reply_command(context.engine.commands(), context.args, context.reply);
+  reply_command(context.env.commands(), context.args, context.reply);
 }
 
 void command_count_command(CommandContext& context) {
-  reply_command_count(context.engine.commands(), context.args, context.reply);
+  reply_command_count(context.env.commands(), context.args, context.reply);
 }
 
 void command_docs_command(CommandContext& context) {
-  reply_command_docs(context.engine.commands(), context.args, context.reply);
+  reply_command_docs(context.env.commands(), context.args, context.reply);
 }
 
 void command_getkeys_command(CommandContext& context) {
-  reply_command_getkeys(context.engine.commands(), context.args, context.reply);
+  reply_command_getkeys(context.env.commands(), context.args, context.reply);
 }
 
 void command_getkeysandflags_command(CommandContext& context) {
-  reply_command_getkeysandflags(context.engine.commands(), context.args, context.reply);
+  reply_command_getkeysandflags(context.env.commands(), context.args, context.reply);
 }
 
 void command_help_command(CommandContext& context) {
@@ -53,11 +53,11 @@ void command_help_command(CommandContext& context) {
 }
 
 void command_info_command(CommandContext& context) {
-  reply_command_info(context.engine.commands(), context.args, context.reply);
+  reply_command_info(context.env.commands(), context.args, context.reply);
 }
 
 void command_list_command(CommandContext& context) {
-  reply_command_list(context.engine.commands(), context.args, context.reply);
+  reply_command_list(context.env.commands(), context.args, context.reply);
 }
 
 // ---- the table's entries

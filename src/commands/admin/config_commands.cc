@@ -96,12 +96,11 @@ Words cluster_wide_changes(const Settings& settings, const Words& words) {
 
 // Returns the new value of requirepass if it belongs into the stored rules of the default user.
 // In a cluster that includes an unchanged value, since another node may have changed the rules.
-std::optional<std::string> new_password(ShardEngine& engine, const Words& words, Nodes nodes) {
-  const bool creates_rules = acts_as_one_server(engine) && nodes != Nodes::local;
-  if (!creates_rules && !engine.cluster().view().users()->contains(kDefaultUser))
-    return std::nullopt;
+std::optional<std::string> new_password(ShardEnv& env, const Words& words, Nodes nodes) {
+  const bool creates_rules = acts_as_one_server(env) && nodes != Nodes::local;
+  if (!creates_rules && !env.cluster().view().users()->contains(kDefaultUser)) return std::nullopt;
   for (size_t i = 0; i < words.size(); i += 2) {
-    const bool changes = engine.clustered() || words[i + 1] != engine.settings().password;
+    const bool changes = env.clustered() || words[i + 1] != env.settings().password;
     if (same_name(words[i], "requirepass") && changes) return words[i + 1];
   }
   return std::nullopt;
@@ -115,20 +114,20 @@ std::optional<std::string> new_password(ShardEngine& engine, const Words& words,
 class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
  public:
   ConfigSet(CommandContext& context, Words changes, Nodes nodes)
-      : engine_(context.engine),
+      : env_(context.env),
         changes_(std::move(changes)),
-        password_(new_password(engine_, changes_, nodes)),
+        password_(new_password(env_, changes_, nodes)),
         nodes_(nodes),
         finish_(context.defer()) {}
 
   void begin() {
-    engine_.control().executor().post([self = shared_from_this()]() mutable {
-      ShardEngine& engine = self->engine_;
-      Settings& settings = engine.control().settings();
+    env_.control().executor().post([self = shared_from_this()]() mutable {
+      ShardEnv& env = self->env_;
+      Settings& settings = env.control().settings();
       self->cluster_wide_ = cluster_wide_changes(settings, self->changes_);
       const bool needs_commit = self->password_ || !self->cluster_wide_.empty();
       runtime::Status status = needs_commit ? runtime::Status() : change(settings, self->changes_);
-      engine.loop().post([self = std::move(self), status = std::move(status)] {
+      env.loop().post([self = std::move(self), status = std::move(status)] {
         if (!status) return self->fail(error_reply_of(status.error()));
         self->commit_password();
       });
@@ -139,17 +138,17 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
   void commit_password() {
     if (!password_) return commit_directives();
     auto change_rules =
-        [&engine = engine_, changes = changes_, password = *password_](
+        [&env = env_, changes = changes_, password = *password_](
             const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
-      if (auto status = change(engine.control().settings(), changes); !status)
+      if (auto status = change(env.control().settings(), changes); !status)
         return std::unexpected(status.error());
       const auto user = users.find(kDefaultUser);
       std::string rules = user == users.end()
                               ? default_rules(password)
-                              : rules_with_password(user->second, password, engine.commands());
+                              : rules_with_password(user->second, password, env.commands());
       return cluster::SharedTexts{{std::string(kDefaultUser), std::move(rules)}};
     };
-    commit_texts(engine_, cluster::TextKind::user, std::move(change_rules),
+    commit_texts(env_, cluster::TextKind::user, std::move(change_rules),
                  [self = shared_from_this()](const auto& texts) {
                    if (!texts) return self->fail(error_reply_of(texts.error()));
                    self->commit_directives();
@@ -160,19 +159,19 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
   void commit_directives() {
     if (cluster_wide_.empty()) return tell_other_nodes();
     const auto own_status = std::make_shared<std::optional<runtime::Status>>();
-    auto change_texts = [&engine = engine_, changes = changes_, own_status](
+    auto change_texts = [&env = env_, changes = changes_, own_status](
                             const cluster::SharedTexts&) -> runtime::Result<cluster::SharedTexts> {
-      Settings& settings = engine.control().settings();
+      Settings& settings = env.control().settings();
       const runtime::Status& status = own_status->emplace(change(settings, changes));
       if (!status) return std::unexpected(status.error());
       Words names;
       for (size_t i = 0; i < changes.size(); i += 2) names.push_back(changes[i]);
       return settings.shared_texts(names);
     };
-    commit_texts(engine_, cluster::TextKind::directive, std::move(change_texts),
+    commit_texts(env_, cluster::TextKind::directive, std::move(change_texts),
                  [self = shared_from_this(), own_status](const auto& texts) {
                    if (texts) return self->tell_other_nodes();
-                   if (self->engine_.clustered() || !*own_status)
+                   if (self->env_.clustered() || !*own_status)
                      return self->fail(error_reply_of(texts.error()));
                    self->finish_([&](ReplyWriter& reply) { reply_status(reply, **own_status); });
                  });
@@ -185,7 +184,7 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
     if (changes.empty()) return reply_after({});
     std::vector<std::string_view> command{"config", "set"};
     command.insert(command.end(), changes.begin(), changes.end());
-    run_admin_command(engine_, command)
+    run_admin_command(env_, command)
         .then(std::bind_front(&ConfigSet::reply_after, shared_from_this()));
   }
 
@@ -194,11 +193,11 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
     const bool needs_all = nodes_ == Nodes::all && changes_.size() != cluster_wide_.size();
     NodeResponses responses = all;
     if (!needs_all) std::erase_if(responses, [](const NodeResponse& of) { return !of.body; });
-    std::optional<std::string> failure = first_failure(engine_, responses);
+    std::optional<std::string> failure = first_failure(env_, responses);
     const auto is_down = [](const auto& member) {
       return !member.responds() && !member.is_given_up;
     };
-    if (!failure && needs_all && std::ranges::any_of(engine_.cluster().view().members(), is_down))
+    if (!failure && needs_all && std::ranges::any_of(env_.cluster().view().members(), is_down))
       failure = "a node is down";
     if (failure) return fail("ERR CONFIG SET has not changed all nodes: " + *failure);
     finish_([](ReplyWriter& reply) { reply.ok(); });
@@ -208,7 +207,7 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
     finish_([&](ReplyWriter& reply) { reply.error(error); });
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const Words changes_;
   const std::optional<std::string> password_;
   const Nodes nodes_;
@@ -254,7 +253,7 @@ void config_set_command(CommandContext& context) {
     return set_on_this_node(context, std::move(changes), nodes == Nodes::all ? "" : "OTHER");
   }
   if (nodes == Nodes::local) {
-    if (!new_password(context.engine, changes, *nodes))
+    if (!new_password(context.env, changes, *nodes))
       return set_on_this_node(context, std::move(changes), "LOCAL");
     return context.reply.error(
         "ERR CONFIG SET failed (possibly related to argument 'requirepass') - all nodes share the "
@@ -265,7 +264,7 @@ void config_set_command(CommandContext& context) {
 }
 
 void config_resetstat_command(CommandContext& context) {
-  do_on_all_shards(context, [](ShardEngine& engine) {
+  do_on_all_shards<ShardEngine>(context, [](ShardEngine& engine) {
     engine.reset_statistics();
     engine.times().reset_statistics();
     engine.scripts().reset_statistics();

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
@@ -22,15 +23,15 @@ constexpr int64_t kNewestProtocol = 3;
 
 // Returns false after writing an error reply.
 bool authenticate(CommandContext& context, std::string_view name, std::string_view password) {
-  const AclUsers& users = context.engine.users();
+  const AclUsers& users = engine_of(context).users();
   auto user = users.find(name);
   if (user == nullptr || !user->accepts(password)) {
-    log_acl_event(context.engine,
-                  {.reason = "auth",
-                   .context = "toplevel",
-                   .object = std::string(context.args[0]),
-                   .user = std::string(name),
-                   .client = context.engine.clients().describe(context.client->id)});
+    engine_of(context).access().report(
+        {.reason = "auth",
+         .context = "toplevel",
+         .object = std::string(context.args[0]),
+         .user = std::string(name),
+         .client = context.env.clients().describe(context.client->id)});
     context.reply.error("WRONGPASS invalid username-password pair or user is disabled.");
     return false;
   }
@@ -68,19 +69,19 @@ bool parse_hello(CommandContext& context, HelloOptions& options) {
 }
 
 std::string_view mode_for(const CommandContext& context) {
-  if (context.engine.is_sentinel_for(*context.client)) return "sentinel";
-  return context.engine.control().info().cluster_enabled ? "cluster" : "standalone";
+  if (context.env.is_sentinel_for(*context.client)) return "sentinel";
+  return context.env.control().info().cluster_enabled ? "cluster" : "standalone";
 }
 
 void reply_hello(CommandContext& context) {
   const ClientState& client = *context.client;
   ReplyWriter reply(context.reply.buffer(), client.protocol);
-  const std::string& zone = context.engine.settings().availability_zone;
+  const std::string& zone = context.env.settings().availability_zone;
   reply.map(zone.empty() ? 7 : 8);
   reply.bulk("server");
   reply.bulk("redis");
   reply.bulk("version");
-  reply.bulk(context.engine.control().info().redis_version);
+  reply.bulk(context.env.control().info().redis_version);
   reply.bulk("proto");
   reply.integer(client.protocol);
   reply.bulk("id");
@@ -88,11 +89,11 @@ void reply_hello(CommandContext& context) {
   reply.bulk("mode");
   reply.bulk(mode_for(context));
   reply.bulk("role");
-  const bool is_listed_as_replica = context.engine.settings().redirects &&
-                                    listed_master(context.engine.cluster().view()) != nullptr;
-  reply.bulk(context.engine.role().is_replica() || is_listed_as_replica ? "replica" : "master");
+  const bool is_listed_as_replica =
+      context.env.settings().redirects && listed_master(context.env.cluster().view()) != nullptr;
+  reply.bulk(context.env.role().is_replica() || is_listed_as_replica ? "replica" : "master");
   reply.bulk("modules");
-  reply_module_list(reply, context.engine.commands());
+  reply_module_list(reply, context.env.commands());
   if (zone.empty()) return;
   reply.bulk("availability_zone");
   reply.bulk(zone);
@@ -119,7 +120,7 @@ void quit_command(CommandContext& context) {
 void auth_command(CommandContext& context) {
   const Args args = context.args;
   if (args.size() > 3) return context.reply.error(kSyntaxError);
-  if (args.size() == 2 && context.engine.users().default_user()->needs_no_password()) {
+  if (args.size() == 2 && engine_of(context).users().default_user()->needs_no_password()) {
     return context.reply.error(
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
@@ -161,12 +162,12 @@ void select_command(CommandContext& context) {
     return context.reply.error(
         "ERR value is out of range, value must between -2147483648 and 2147483647");
   }
-  if (*index < 0 || *index >= static_cast<int64_t>(context.engine.settings().databases)) {
+  if (*index < 0 || *index >= static_cast<int64_t>(context.env.settings().databases)) {
     return context.reply.error("ERR DB index is out of range");
   }
   ClientState& client = *context.client;
   const auto shown = static_cast<uint16_t>(*index);
-  client.db = client.sees_stored ? shown : context.engine.databases().stored(shown);
+  client.db = client.sees_stored ? shown : context.env.databases().stored(shown);
   context.reply.ok();
 }
 
@@ -174,14 +175,14 @@ void select_command(CommandContext& context) {
 // connection.
 void reset_command(CommandContext& context) {
   ClientState& client = *context.client;
-  client.db = context.engine.databases().stored(uint16_t{0});
+  client.db = context.env.databases().stored(uint16_t{0});
   client.protocol = 2;
-  context.engine.users().begin(client);
+  engine_of(context).users().begin(client);
   client.no_evict = client.no_touch = client.reads_replicas = client.asking = false;
   client.transaction = nullptr;
   client.watched.clear();
-  context.engine.subscriptions().remove_all(client);
-  context.engine.tracking().stop(client);
+  engine_of(context).subscriptions().remove_all(client);
+  engine_of(context).tracking().stop(client);
   client.quorums = {};
   client.replies = Replies::all;
   client.follows = false;

@@ -49,12 +49,12 @@ bool same_list(const ClusterView& view, uint16_t a, uint16_t b) {
 
 // Describes this node's copy of the key for DYN.WHY. `read` is the result of loading it into
 // memory.
-std::string describe(ShardEngine& engine, const object::Key& key, unsigned protocol,
+std::string describe(ShardEnv& env, const object::Key& key, unsigned protocol,
                      const runtime::Status& read) {
-  const ClusterView& view = engine.cluster().view();
+  const ClusterView& view = env.cluster().view();
   const bool belongs = view.self() != ClusterView::kNobody;
   const auto address = belongs ? view.member(view.self()).address : cluster::NodeAddress();
-  const storage::Entry* const entry = engine.store().find(key);
+  const storage::Entry* const entry = env.store().find(key);
   const bool removed = entry != nullptr && entry->form() == storage::Form::tombstone;
   std::string_view state = entry == nullptr ? "absent" : removed ? "removed" : "value";
   if (!read) state = "unreadable";
@@ -68,7 +68,7 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   write_text(reply, "role", role);
   write_text(reply, "state", state);
   if (entry != nullptr) {
-    const object::Actor& writer = *engine.scheduler().keys().actors().actor(entry->dot().actor);
+    const object::Actor& writer = *env.scheduler().keys().actors().actor(entry->dot().actor);
     size_t values = removed ? 0 : 1;
     if (entry->form() == storage::Form::encoded) {
       values = object::count_values(storage::outline_of(entry->state()));
@@ -102,14 +102,13 @@ std::function<void(std::string)> collect_reports(CommandContext& context,
   const auto report = own.expect();
   const bool is_part = context.slots != nullptr;
   const NodeCalls calls =
-      is_part ? NodeCalls() : run_on_other_nodes(context.engine, context.request(), timeout_us);
-  context.engine.coroutines().start(reply_with_reports(own, calls, is_part, context.defer()));
+      is_part ? NodeCalls() : run_on_other_nodes(context.env, context.request(), timeout_us);
+  context.env.coroutines().start(reply_with_reports(own, calls, is_part, context.defer()));
   return report;
 }
 
 // Reports the hints that this node holds for members that are down or have not received them yet.
-std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats,
-                     unsigned protocol) {
+std::string hints_of(ShardEnv& env, const coordinator::ClusterStats& stats, unsigned protocol) {
   using Peer = coordinator::ClusterStats::Peer;
   std::vector<Peer> waited_for;
   std::ranges::copy_if(stats.peers, std::back_inserter(waited_for), [](const Peer& peer) {
@@ -118,7 +117,7 @@ std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats
   OutputBuffer out;
   ReplyWriter reply(out, protocol);
   reply.map(2);
-  write_text(reply, "node", object::node_id_text(engine.cluster().view().self_id()));
+  write_text(reply, "node", object::node_id_text(env.cluster().view().self_id()));
   reply.bulk("hints");
   reply.array(waited_for.size());
   for (const Peer& peer : waited_for) {
@@ -133,15 +132,13 @@ std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats
 
 void dyn_hints_command(CommandContext& context) {
   using Stats = coordinator::ClusterStats;
-  context.engine.on_every_shard<Stats>(
-      [](ShardEngine& engine) {
-        return engine.clustered() ? engine.shard_cluster()->stats() : Stats();
-      },
-      [report = collect_reports(context), &engine = context.engine,
+  context.env.on_every_shard<Stats>(
+      [](ShardEnv& env) { return env.clustered() ? env.shard_cluster()->stats() : Stats(); },
+      [report = collect_reports(context), &env = context.env,
        protocol = context.request().protocol](const std::vector<Stats>& shards) {
         Stats all;
         for (const Stats& shard : shards) all.add(shard);
-        report(hints_of(engine, all, protocol));
+        report(hints_of(env, all, protocol));
       });
 }
 
@@ -172,7 +169,7 @@ void dyn_progress_command(CommandContext& context) {
     }
     report(std::string(out.view()));
   };
-  gather_node_stats(context.engine, KeysOf::node, describe_work);
+  gather_node_stats(engine_of(context), KeysOf::node, describe_work);
 }
 
 void dyn_repair_command(CommandContext& context) {
@@ -186,25 +183,25 @@ void dyn_repair_command(CommandContext& context) {
   } else if (context.args.size() > 2) {
     return context.reply.error("ERR syntax error");
   }
-  context.engine.on_every_shard_async<Report>(
-      [only](ShardEngine& engine, ShardEngine::Continuation<Report> done) {
-        if (!engine.clustered()) return done({});
+  context.env.on_every_shard_async<Report>(
+      [only](ShardEnv& env, Continuation<Report> done) {
+        if (!env.clustered()) return done({});
         std::deque<uint16_t> slots;
         for (unsigned slot = 0; slot < object::kSlots; ++slot) {
           const auto number = static_cast<uint16_t>(slot);
           const bool wanted = !only || *only == slot;
-          if (wanted && engine.store().shape().owns(number)) slots.push_back(number);
+          if (wanted && env.store().shape().owns(number)) slots.push_back(number);
         }
-        engine.shard_cluster()->comparison().compare(std::move(slots), std::move(done));
+        env.shard_cluster()->comparison().compare(std::move(slots), std::move(done));
       },
-      [report = collect_reports(context, kRepairUs), &engine = context.engine,
+      [report = collect_reports(context, kRepairUs), &env = context.env,
        protocol = context.request().protocol](const std::vector<Report>& shards) {
         Report all;
         for (const Report& shard : shards) all.add(shard);
         OutputBuffer out;
         ReplyWriter reply(out, protocol);
         reply.map(5);
-        write_text(reply, "node", object::node_id_text(engine.cluster().view().self_id()));
+        write_text(reply, "node", object::node_id_text(env.cluster().view().self_id()));
         write_number(reply, "slots", all.slots);
         write_number(reply, "keys", all.keys);
         write_number(reply, "differing", all.differing);
@@ -214,24 +211,23 @@ void dyn_repair_command(CommandContext& context) {
 }
 
 void dyn_why_command(CommandContext& context) {
-  ShardEngine& origin = context.engine;
+  ShardEnv& origin = context.env;
   const auto name = std::make_shared<const std::string>(context.args[1]);
   const object::Key key = origin.placement().key(*name, context.db);
   auto inspect = [report = collect_reports(context), name, key, &origin,
-                  protocol = context.request().protocol](ShardEngine& engine) {
-    engine.scheduler().when_ready(
-        key, [report, name, key, &origin, &engine, protocol](const auto& read) {
-          origin.loop().post(std::bind_front(report, describe(engine, key, protocol, read)));
-        });
+                  protocol = context.request().protocol](ShardEnv& env) {
+    env.scheduler().when_ready(key, [report, name, key, &origin, &env, protocol](const auto& read) {
+      origin.loop().post(std::bind_front(report, describe(env, key, protocol, read)));
+    });
   };
-  origin.engine_of(key.slot).post(std::move(inspect));
+  origin.handle_of(key.slot).post(std::move(inspect));
 }
 
 void dyn_members_command(CommandContext& context) {
   if (context.args.size() == 2 && same_name(context.args[1], "NODES"))
     return reply_cluster_nodes(context);
   if (context.args.size() > 1) return context.reply.error(kSyntaxError);
-  const ClusterView& view = context.engine.cluster().view();
+  const ClusterView& view = context.env.cluster().view();
   ReplyWriter& reply = context.reply;
   reply.array(view.members().size());
   for (const ClusterView::Node& node : view.members()) {
@@ -251,7 +247,7 @@ void dyn_members_command(CommandContext& context) {
 }
 
 void dyn_ring_command(CommandContext& context) {
-  const ClusterView& view = context.engine.cluster().view();
+  const ClusterView& view = context.env.cluster().view();
   ReplyWriter& reply = context.reply;
   reply.map(6);
   write_number(reply, "version", view.version());
@@ -276,8 +272,8 @@ void dyn_ring_command(CommandContext& context) {
 }
 
 void dyn_preflist_command(CommandContext& context) {
-  const ClusterView& view = context.engine.cluster().view();
-  const uint16_t slot = context.engine.placement().key(context.args[1], context.db).slot;
+  const ClusterView& view = context.env.cluster().view();
+  const uint16_t slot = context.env.placement().key(context.args[1], context.db).slot;
   const auto leader = view.leader(slot);
   const auto list = view.preference_list(slot);
   ReplyWriter& reply = context.reply;
@@ -306,7 +302,7 @@ void dyn_quorum_command(CommandContext& context) {
   const Args args = context.args;
   coordinator::QuorumChoice& own = context.client->quorums;
   if (args.size() == 1) {
-    const cluster::Quorum& configured = context.engine.cluster().view().configured();
+    const cluster::Quorum& configured = context.env.cluster().view().configured();
     context.reply.map(2);
     write_number(context.reply, "R", own.read != 0 ? own.read : configured.read);
     write_number(context.reply, "W", own.write != 0 ? own.write : configured.write);

@@ -152,10 +152,9 @@ void write_hot_key_report(ReplyWriter& reply, const HotKeyReport& report) {
 // ---- shards and nodes
 
 // Runs a subcommand on the other nodes, if it is a client's and the cluster acts as one server.
-NodeCalls on_other_nodes(ShardEngine& engine, bool by_node,
-                         const std::vector<std::string>& command) {
-  if (by_node || !acts_as_one_server(engine)) return {};
-  return run_admin_command(engine, std::vector<std::string_view>(command.begin(), command.end()));
+NodeCalls on_other_nodes(ShardEnv& env, bool by_node, const std::vector<std::string>& command) {
+  if (by_node || !acts_as_one_server(env)) return {};
+  return run_admin_command(env, std::vector<std::string_view>(command.begin(), command.end()));
 }
 
 // Merges the reports of all trackers. A node that does not respond is left out.
@@ -201,8 +200,8 @@ runtime::Async<void> change_trackers(ShardEngine& engine, bool by_node, HotKeysC
 }
 
 void start_change(CommandContext& context, HotKeysChange change) {
-  context.engine.coroutines().start(change_trackers(context.engine, context.slots != nullptr,
-                                                    std::move(change), context.defer()));
+  context.env.coroutines().start(change_trackers(engine_of(context), context.slots != nullptr,
+                                                 std::move(change), context.defer()));
 }
 
 void hotkeys_start_command(CommandContext& context) {
@@ -214,7 +213,7 @@ void hotkeys_start_command(CommandContext& context) {
   }
   std::string_view error = parse_hotkeys_metrics(rest, options);
   while (error.empty() && !rest.empty()) {
-    error = parse_hotkeys_option(rest, is_in_cluster_mode(context.engine), options);
+    error = parse_hotkeys_option(rest, is_in_cluster_mode(context.env), options);
   }
   std::vector<std::string> command(context.args.begin(), context.args.end());
   command.push_back(std::to_string(options.started_ms));
@@ -240,8 +239,8 @@ runtime::Async<void> report_hot_keys(ShardEngine& engine, bool by_node, Finish f
 }
 
 void hotkeys_get_command(CommandContext& context) {
-  context.engine.coroutines().start(
-      report_hot_keys(context.engine, context.slots != nullptr, context.defer()));
+  context.env.coroutines().start(
+      report_hot_keys(engine_of(context), context.slots != nullptr, context.defer()));
 }
 
 void hotkeys_help_command(CommandContext& context) {

@@ -293,11 +293,11 @@ constexpr size_t kCountsMembers = 4;
 void reply_key_counts(CommandContext& context) {
   reply_from_shards<Counts>(
       context,
-      [slots = context.slots](ShardEngine& engine) {
+      [slots = context.slots](ShardEnv& env) {
         Counts counts;
-        const auto databases = static_cast<uint16_t>(engine.store().shape().databases);
+        const auto databases = static_cast<uint16_t>(env.store().shape().databases);
         for (uint16_t db = 0; db < databases; ++db) {
-          counts.push_back(count_and_sample(engine.store(), db, slots));
+          counts.push_back(count_and_sample(env.store(), db, slots));
         }
         return counts;
       },
@@ -317,13 +317,13 @@ void reply_key_counts(CommandContext& context) {
 }
 
 // Replaces this node's key counts by those of the cluster, leaving out unreachable nodes.
-void with_keys_of_cluster(ShardEngine& engine, ShardStats shards,
+void with_keys_of_cluster(DispatchEnv& env, ShardStats shards,
                           std::move_only_function<void(ShardStats)> done) {
   Request request;  // Its only argument has static storage.
-  request.spec = engine.commands().find("info");
+  request.spec = env.commands().find("info");
   request.args = {&request.spec->name, 1};
   GatheredRequest::start(
-      engine, request, GatheredRequest::Missing::leave_out,
+      env, request, GatheredRequest::Missing::leave_out,
       [shards = std::move(shards), done = std::move(done)](const runtime::Status&,
                                                            const GatheredReply& reply) mutable {
         const std::vector<uint64_t>& sums = reply.sums();
@@ -339,13 +339,13 @@ void info_command(CommandContext& context) {
   if (context.slots != nullptr) return reply_key_counts(context);
   const Args args = context.args.subspan(1);
   const bool is_sentinel =
-      context.client != nullptr && context.engine.is_sentinel_for(*context.client);
+      context.client != nullptr && context.env.is_sentinel_for(*context.client);
   std::vector<std::string> names(args.begin(), args.end());
   const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
   // A script may be unable to wait for other nodes.
   const bool with_other_streams =
       asks_for_replication(names) && context.client != nullptr && context.client->id != 0;
-  auto gather = [&engine = context.engine, keys, is_sentinel, names = std::move(names),
+  auto gather = [&engine = engine_of(context), keys, is_sentinel, names = std::move(names),
                  finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
     gather_node_stats(engine, keys, [is_sentinel, names, others, finish](NodeStats stats) {
       stats.for_sentinels = is_sentinel;
@@ -354,7 +354,7 @@ void info_command(CommandContext& context) {
     });
   };
   if (with_other_streams) {
-    fetch_other_streams(context.engine, std::move(gather));
+    fetch_other_streams(engine_of(context), std::move(gather));
   } else {
     gather({});
   }
@@ -396,7 +396,7 @@ void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(Node
         if (!engine.clustered() || keys == KeysOf::node) return finish(std::move(shards[0]));
         with_keys_of_cluster(engine, std::move(shards[0]), finish);
       },
-      ShardEngine::Shows::statistics);
+      ShardEnv::Shows::statistics);
 }
 
 std::vector<LongWork> long_work(const NodeStats& stats) {

@@ -8,7 +8,7 @@
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/engine/container_rule.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/certificate_expiry.h"
 #include "quorate/runtime/disk_space.h"

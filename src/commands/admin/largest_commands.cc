@@ -8,7 +8,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/own_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/value/stored_object.h"
@@ -35,18 +35,18 @@ void keep_largest(LargeKeys& keys, LargeKey key, size_t count) {
 // Scans the entries of a shard, a limited number in each turn. It reads nothing from disk.
 class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
  public:
-  LargestSearch(ShardEngine& engine, size_t count, ShardEngine::Continuation<LargeKeys> done)
-      : engine_(engine), count_(count), done_(std::move(done)), slot_(engine.shard()) {}
+  LargestSearch(ShardEnv& env, size_t count, Continuation<LargeKeys> done)
+      : env_(env), count_(count), done_(std::move(done)), slot_(env.shard()) {}
 
   void resume() {
-    const storage::Table& table = engine_.store().table();
+    const storage::Table& table = env_.store().table();
     for (budget_ = kPerTurn; db_ < table.databases(); next_slot()) {
       const auto visit = [this](uint64_t hash, const storage::Entry* entry) {
         return visit_entry(hash, *entry);
       };
       if (budget_ != 0 && table.visit_slot(db_, static_cast<uint16_t>(slot_), hash_, visit))
         continue;
-      return engine_.loop().post([self = shared_from_this()] { self->resume(); });
+      return env_.loop().post([self = shared_from_this()] { self->resume(); });
     }
     done_(std::move(found_));
   }
@@ -57,9 +57,9 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
   void next_slot() {
     budget_ -= std::min<size_t>(budget_, 1);
     hash_ = 0;
-    slot_ += static_cast<unsigned>(engine_.shards());
-    if (slot_ < object::kSlots && engine_.store().table().size(db_) != 0) return;
-    slot_ = engine_.shard();
+    slot_ += static_cast<unsigned>(env_.shards());
+    if (slot_ < object::kSlots && env_.store().table().size(db_) != 0) return;
+    slot_ = env_.shard();
     ++db_;
   }
 
@@ -72,16 +72,16 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
     hash_ = hash;
     const uint64_t bytes = sizeof(storage::Cell) + entry.memory_bytes();
     if (found_.size() == count_ && bytes <= found_.back().bytes) return true;
-    const bool there = storage::is_visible(&entry) && entry.live_at(engine_.store().due_ms());
+    const bool there = storage::is_visible(&entry) && entry.live_at(env_.store().due_ms());
     if (!there || is_own_key(entry.key())) return true;
     keep_largest(found_, {bytes, db_, storage::type_of(entry.state()), std::string(entry.key())},
                  count_);
     return true;
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const size_t count_;
-  ShardEngine::Continuation<LargeKeys> done_;
+  Continuation<LargeKeys> done_;
   LargeKeys found_;
   uint16_t db_ = 0;
   unsigned slot_;
@@ -89,16 +89,16 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
   size_t budget_ = 0;
 };
 
-void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const ShardEngine& engine) {
+void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const ShardEnv& env) {
   reply.array(keys.size());
   for (const LargeKey& key : keys) {
     reply.map(4);
     reply.bulk("key");
     reply.bulk(key.name);
     reply.bulk("db");
-    reply.integer(static_cast<int64_t>(engine.databases().shown(key.db)));
+    reply.integer(static_cast<int64_t>(env.databases().shown(key.db)));
     reply.bulk("type");
-    reply.bulk(engine.commands().types().of(key.type).name);
+    reply.bulk(env.commands().types().of(key.type).name);
     reply.bulk("bytes");
     reply.integer(static_cast<int64_t>(key.bytes));
   }
@@ -114,15 +114,15 @@ void dyn_largest_command(CommandContext& context) {
   const auto count = static_cast<size_t>(*wanted);
   reply_from_shards<LargeKeys>(
       context,
-      [count](ShardEngine& engine, ShardEngine::Continuation<LargeKeys> done) {
-        std::make_shared<LargestSearch>(engine, count, std::move(done))->resume();
+      [count](ShardEnv& env, Continuation<LargeKeys> done) {
+        std::make_shared<LargestSearch>(env, count, std::move(done))->resume();
       },
-      [count, &engine = context.engine](ReplyWriter& reply, std::vector<LargeKeys>& shards) {
+      [count, &env = context.env](ReplyWriter& reply, std::vector<LargeKeys>& shards) {
         LargeKeys all;
         for (LargeKeys& shard : shards) {
           for (LargeKey& key : shard) keep_largest(all, std::move(key), count);
         }
-        reply_largest(reply, all, engine);
+        reply_largest(reply, all, env);
       });
 }
 

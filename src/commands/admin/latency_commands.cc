@@ -40,7 +40,7 @@ constexpr std::array<std::string_view, 12> kLatencyHelp{
 // Merges the events of all shards, and lets `write_reply` reply with them.
 void with_events(CommandContext& context,
                  std::function<void(const LatencyEvents&, ReplyWriter&)> write_reply) {
-  reply_from_shards<LatencyEvents>(
+  reply_from_shards<LatencyEvents, ShardEngine>(
       context, [](ShardEngine& engine) { return engine.times().events(); },
       [write_reply = std::move(write_reply)](ReplyWriter& reply,
                                              std::vector<LatencyEvents>& shards) {
@@ -183,7 +183,7 @@ void latency_history_command(CommandContext& context) {
 void latency_reset_command(CommandContext& context) {
   using Names = std::set<std::string>;
   const Args args = context.args.subspan(2);
-  reply_from_shards<Names>(
+  reply_from_shards<Names, ShardEngine>(
       context,
       [wanted = Names(args.begin(), args.end())](ShardEngine& engine) {
         Names gone;
@@ -201,7 +201,7 @@ void latency_reset_command(CommandContext& context) {
 }
 
 void latency_doctor_command(CommandContext& context) {
-  const uint64_t threshold_ms = context.engine.settings().latency_threshold_ms;
+  const uint64_t threshold_ms = context.env.settings().latency_threshold_ms;
   with_events(context, [threshold_ms](const LatencyEvents& events, ReplyWriter& reply) {
     reply.verbatim("txt", diagnosis(events, threshold_ms));
   });
@@ -219,8 +219,8 @@ void latency_graph_command(CommandContext& context) {
 }
 
 void latency_histogram_command(CommandContext& context) {
-  const auto wanted = commands_named(context.engine.commands(), context.args.subspan(2));
-  reply_from_shards<CommandLatencies>(
+  const auto wanted = commands_named(context.env.commands(), context.args.subspan(2));
+  reply_from_shards<CommandLatencies, ShardEngine>(
       context, [](ShardEngine& engine) { return engine.times().latencies(); },
       [wanted](ReplyWriter& reply, std::vector<CommandLatencies>& shards) {
         CommandLatencies& all = shards[0];

@@ -70,10 +70,10 @@ void reply_entry(const LoggedCommand& command, ReplyWriter& reply) {
 }
 
 void reply_log(CommandContext& context, CommandLog log, int64_t count) {
-  const uint64_t kept = logged_max(context.engine.settings(), log);
+  const uint64_t kept = logged_max(context.env.settings(), log);
   const uint64_t shown = count < 0 ? kept : std::min(kept, static_cast<uint64_t>(count));
   using Logged = std::vector<LoggedCommand>;
-  reply_from_shards<Logged>(
+  reply_from_shards<Logged, ShardEngine>(
       context,
       [log](ShardEngine& engine) {
         const auto& logged = engine.times().log(log);
@@ -98,10 +98,10 @@ std::optional<int64_t> shown_argument(CommandContext& context, size_t index) {
 }
 
 void reply_length(CommandContext& context, CommandLog log) {
-  reply_from_shards<size_t>(
+  reply_from_shards<size_t, ShardEngine>(
       context, [log](ShardEngine& engine) { return engine.times().log(log).size(); },
-      [kept = logged_max(context.engine.settings(), log)](ReplyWriter& reply,
-                                                          const std::vector<size_t>& sizes) {
+      [kept = logged_max(context.env.settings(), log)](ReplyWriter& reply,
+                                                       const std::vector<size_t>& sizes) {
         size_t all = 0;
         for (const size_t size : sizes) all += size;
         reply.integer(static_cast<int64_t>(std::min<uint64_t>(all, kept)));
@@ -109,7 +109,8 @@ void reply_length(CommandContext& context, CommandLog log) {
 }
 
 void reset(CommandContext& context, CommandLog log) {
-  do_on_all_shards(context, [log](ShardEngine& engine) { engine.times().log(log).clear(); });
+  do_on_all_shards<ShardEngine>(context,
+                                [log](ShardEngine& engine) { engine.times().log(log).clear(); });
 }
 
 void slowlog_get_command(CommandContext& context) {

@@ -51,9 +51,9 @@ struct MemoryUse {
 // Collects the memory use of the whole process, and lets `write_reply` reply with it.
 void with_memory_use(CommandContext& context,
                      std::function<void(const MemoryUse&, ReplyWriter&)> write_reply) {
-  reply_from_shards<ShardStats>(
+  reply_from_shards<ShardStats, ShardEngine>(
       context, shard_stats,
-      [write_reply = std::move(write_reply), &control = context.engine.control()](
+      [write_reply = std::move(write_reply), &control = context.env.control()](
           ReplyWriter& reply, std::vector<ShardStats>& shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
         const MemoryUse use{control.memory(), control.info().startup_bytes,

@@ -22,7 +22,7 @@ namespace {
 using runtime::Async;
 using PauseFailure = std::optional<std::string>;
 // Does a shard's part, and reports whether its writes have drained.
-using PauseStep = std::function<void(ShardEngine&, ShardEngine::Continuation<bool>)>;
+using PauseStep = std::function<void(ShardEngine&, Continuation<bool>)>;
 
 // Runs `step` on all shards and, at the same time, `command` on the other nodes unless it is empty.
 Async<PauseFailure> run_pause_step(ShardEngine& engine, Args command, PauseStep step) {
@@ -44,14 +44,14 @@ Async<void> reply_after(Async<PauseFailure> steps, std::string error_prefix, Fin
 }
 
 bool pauses_other_nodes(const CommandContext& context) {
-  return context.slots == nullptr && acts_as_one_server(context.engine);
+  return context.slots == nullptr && acts_as_one_server(context.env);
 }
 
 // Commits a change of the cluster's StoredPause, and then takes `step`, even if the commit has
 // failed. Returns the first failure.
-Async<PauseFailure> store_pause(ShardEngine& engine, TextChange change, Async<PauseFailure> step) {
+Async<PauseFailure> store_pause(ShardEnv& env, TextChange change, Async<PauseFailure> step) {
   const runtime::Channel<runtime::Result<cluster::SharedTexts>> committed;
-  commit_texts(engine, cluster::TextKind::directive, std::move(change), committed.sender());
+  commit_texts(env, cluster::TextKind::directive, std::move(change), committed.sender());
   const runtime::Result<cluster::SharedTexts> changes = co_await committed;
   const PauseFailure failure = co_await step;
   co_return changes ? failure : "it is not stored: " + changes.error().message;
@@ -61,7 +61,7 @@ Async<PauseFailure> flush_streams_after(ShardEngine& engine, Async<PauseFailure>
   const PauseFailure failure = co_await step;
   if (failure) co_return failure;
   const runtime::Channel<PauseFailure> flushed;
-  flush_all_streams(engine, flushed.sender());
+  flush_all_streams(engine, engine.sharded<&ShardEngine::outgoing>(), flushed.sender());
   co_return co_await flushed;
 }
 
@@ -87,7 +87,7 @@ struct PauseOrder {
   bool only_writes = false, drains = false, on_other_nodes = false;
 };
 
-Async<void> report_drain(ShardEngine& engine, ShardEngine::Continuation<bool> drained) {
+Async<void> report_drain(ShardEngine& engine, Continuation<bool> drained) {
   drained(co_await drain_writes(engine, engine.sessions()));
 }
 
@@ -100,8 +100,7 @@ Async<PauseFailure> pause_clients(ShardEngine& engine, PauseOrder order) {
     if (!order.drains) command.push_back(ClientPause::kWithoutDrain);
   }
   const uint64_t until_ms = engine.loop().clock().wall_ms() + order.timeout_ms;
-  const auto pause_shard = [until_ms, order](ShardEngine& each,
-                                             ShardEngine::Continuation<bool> drained) {
+  const auto pause_shard = [until_ms, order](ShardEngine& each, Continuation<bool> drained) {
     each.sessions().pause().begin(until_ms, order.only_writes);
     if (!order.drains) return drained(true);
     each.coroutines().start(report_drain(each, std::move(drained)));
@@ -112,7 +111,7 @@ Async<PauseFailure> pause_clients(ShardEngine& engine, PauseOrder order) {
 void pause_for_query(CommandContext& context) {
   const auto query = object::parse_integer(context.args[3]);
   if (!query) return context.reply.error("ERR syntax error");
-  ClientPause& pause = context.engine.sessions().pause();
+  ClientPause& pause = engine_of(context).sessions().pause();
   pause.set_by_query(*query, context.args[4] == "1", ClientPause::Reach::node);
   context.reply.ok();
 }
@@ -137,7 +136,7 @@ void client_pause_command(CommandContext& context) {
   if (!timeout_ms) return context.reply.error("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
 
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   const PauseOrder order{static_cast<uint64_t>(*timeout_ms), only_writes, drains,
                          pauses_other_nodes(context)};
   Async<PauseFailure> steps = pause_clients(engine, order);
@@ -156,10 +155,10 @@ void client_pause_command(CommandContext& context) {
 
 // A node of 0.14.0 does not delete the StoredPause, so the nodes that get its command do.
 void client_unpause_command(CommandContext& context) {
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   const bool on_other_nodes = pauses_other_nodes(context);
   static constexpr std::string_view kCommand[] = {"client", "unpause"};
-  const auto unpause_shard = [](ShardEngine& each, ShardEngine::Continuation<bool> ended) {
+  const auto unpause_shard = [](ShardEngine& each, Continuation<bool> ended) {
     each.sessions().pause().end();
     ended(true);
   };

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -57,8 +58,8 @@ void write_prefixes(ReplyWriter& reply, PrefixSample sample) {
 }
 
 runtime::Async<void> report_prefixes(ShardEngine& engine, PrefixQuery query,
-                                     ShardEngine::Continuation<PrefixSample> done) {
-  PrefixSample sample = co_await sample_prefixes(engine, std::move(query));
+                                     Continuation<PrefixSample> done) {
+  PrefixSample sample = co_await sample_prefixes(engine, engine.users(), std::move(query));
   done(std::move(sample));
 }
 
@@ -67,9 +68,9 @@ void sample_this_node(CommandContext& context) {
                     &context.spec, context.request().restricted_as};
   const bool is_part = context.slots != nullptr;
   if (is_part) query.slots = *context.slots;
-  reply_from_shards<PrefixSample>(
+  reply_from_shards<PrefixSample, ShardEngine>(
       context,
-      [query](ShardEngine& shard, ShardEngine::Continuation<PrefixSample> done) {
+      [query](ShardEngine& shard, Continuation<PrefixSample> done) {
         shard.coroutines().start(report_prefixes(shard, query, std::move(done)));
       },
       [is_part](ReplyWriter& reply, const std::vector<PrefixSample>& shards) {
@@ -95,11 +96,11 @@ void dyn_prefixes_command(CommandContext& context) {
   if (context.args.size() > 2) return context.reply.error(kSyntaxError);
   if (context.args.back().size() > kBasePrefixBytesMax)
     return context.reply.error("ERR the prefix is longer than 1024 bytes");
-  if (context.slots != nullptr || !context.engine.clustered()) return sample_this_node(context);
+  if (context.slots != nullptr || !context.env.clustered()) return sample_this_node(context);
   Request request = context.request();
   request.db = 0;                     // Its slots are those of all databases.
   request.by_internal_client = true;  // The client's call has been counted.
-  GatheredRequest::start(context.engine, request, GatheredRequest::Missing::fail,
+  GatheredRequest::start(engine_of(context), request, GatheredRequest::Missing::fail,
                          [finish = context.defer()](const runtime::Status& status,
                                                     const GatheredReply& gathered) mutable {
                            finish([&](ReplyWriter& reply) {

@@ -15,10 +15,8 @@ namespace quorate::redis {
 
 class PrefixSampler {
  public:
-  PrefixSampler(ShardEngine& engine, PrefixQuery query)
-      : engine_(engine),
-        query_(std::move(query)),
-        user_(engine.users().find(query_.restricted_as)) {}
+  PrefixSampler(ShardEnv& env, const AclUsers& users, PrefixQuery query)
+      : env_(env), query_(std::move(query)), user_(users.find(query_.restricted_as)) {}
 
   runtime::Async<PrefixSample> run();
 
@@ -43,7 +41,7 @@ class PrefixSampler {
   bool is_precise(double fraction) const;
   void extrapolate();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const PrefixQuery query_;
   const std::shared_ptr<const AclUser> user_;
   std::vector<Place> places_;  // those with keys in memory
@@ -54,12 +52,12 @@ class PrefixSampler {
 };
 
 void PrefixSampler::list_places() {
-  const storage::ShardStore& store = engine_.store();
+  const storage::ShardStore& store = env_.store();
   const storage::Table& table = store.table();
   for (unsigned number = 0; number < table.databases(); ++number) {
     const auto db = static_cast<uint16_t>(number);
     if (store.keys(db) == 0) continue;
-    for (const uint16_t slot : object::slots_of_shard(engine_.shard(), store.shape().shards)) {
+    for (const uint16_t slot : object::slots_of_shard(env_.shard(), store.shape().shards)) {
       if (query_.slots && !query_.slots->contains(slot)) continue;
       const storage::SlotCounts& counts = table.counts(db, slot);
       sample_.keys_on_disk += std::min(counts.cold, counts.live);
@@ -74,7 +72,7 @@ void PrefixSampler::list_places() {
 
 bool PrefixSampler::may_read(uint16_t db, std::string_view key) const {
   if (query_.restricted_as == 0) return true;
-  const uint16_t shown = engine_.databases().shown(db);
+  const uint16_t shown = env_.databases().shown(db);
   const auto lets = [&](const AclSelector& each) {
     return each.lets_read(*query_.spec, shown, key);
   };
@@ -87,7 +85,7 @@ void PrefixSampler::tally(uint16_t db, const storage::Entry& entry) {
   visited_.keys += 1;
   visited_.bytes += size;
   const std::string_view key = entry.key();
-  if (!key.starts_with(query_.base) || !entry.live_at(engine_.store().due_ms())) return;
+  if (!key.starts_with(query_.base) || !entry.live_at(env_.store().due_ms())) return;
   if (is_own_key(key) || !may_read(db, key)) return;
   ++sample_.sampled_keys;
   counted_bytes_ += size;
@@ -96,7 +94,7 @@ void PrefixSampler::tally(uint16_t db, const storage::Entry& entry) {
   const size_t length = query_.base.size() + (colon == std::string_view::npos ? 0 : colon + 1);
   const uint64_t lasts = entry.state().expiry_ms == 0 ? 1 : 0;
   if (sample_.shares.size() >= kTalliedPrefixesMax) sample_.keep_largest(kReportedPrefixes);
-  sample_.shares[{engine_.databases().shown(db), std::string(key.substr(0, length))}].add(
+  sample_.shares[{env_.databases().shown(db), std::string(key.substr(0, length))}].add(
       {1, bytes, lasts, lasts * bytes});
 }
 
@@ -115,7 +113,7 @@ bool PrefixSampler::visit(Place place, uint64_t& from, uint64_t to) {
     tally(place.db, *entry);
     return true;
   };
-  engine_.store().table().visit_slot(place.db, place.slot, from, visit_entry);
+  env_.store().table().visit_slot(place.db, place.slot, from, visit_entry);
   budget_ -= std::min<size_t>(budget_, 1);
   return is_complete;
 }
@@ -145,7 +143,7 @@ runtime::Async<PrefixSample> PrefixSampler::run() {
     const uint64_t end = fraction >= 1 ? UINT64_MAX : static_cast<uint64_t>(fraction * 0x1p64);
     for (const Place place : places_) {
       for (uint64_t from = begin; budget_ == 0 || !visit(place, from, end);) {
-        co_await runtime::yield(engine_.loop());
+        co_await runtime::yield(env_.loop());
         budget_ = kKeysPerTurn;
       }
     }
@@ -157,8 +155,9 @@ runtime::Async<PrefixSample> PrefixSampler::run() {
   co_return std::move(sample_);
 }
 
-runtime::Async<PrefixSample> sample_prefixes(ShardEngine& engine, PrefixQuery query) {
-  PrefixSampler sampler(engine, std::move(query));
+runtime::Async<PrefixSample> sample_prefixes(ShardEnv& env, const AclUsers& users,
+                                             PrefixQuery query) {
+  PrefixSampler sampler(env, users, std::move(query));
   co_return co_await sampler.run();
 }
 

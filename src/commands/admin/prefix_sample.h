@@ -11,10 +11,12 @@
 #include <string>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
+
+class AclUsers;
 
 struct PrefixQuery {
   // Only keys that begin with it count. A key's prefix extends it up to the next colon.
@@ -44,6 +46,7 @@ struct PrefixSample {
   static std::optional<PrefixSample> decode(std::string_view bytes);
 };
 
-runtime::Async<PrefixSample> sample_prefixes(ShardEngine& engine, PrefixQuery query);
+runtime::Async<PrefixSample> sample_prefixes(ShardEnv& env, const AclUsers& users,
+                                             PrefixQuery query);
 
 }  // namespace quorate::redis

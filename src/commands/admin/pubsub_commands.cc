@@ -41,10 +41,10 @@ size_t count_of(const ClientState& client, Topic topic) {
   return client.topics == nullptr ? 0 : client.topics->count(topic);
 }
 
-void add_subscriptions(ShardEngine& engine, ClientState& client, Topic topic, std::string_view kind,
+void add_subscriptions(DispatchEnv& env, ClientState& client, Topic topic, std::string_view kind,
                        const std::vector<std::string>& names, ReplyWriter& reply) {
   for (const std::string& name : names) {
-    engine.subscriptions().add(client, topic, name);
+    env.subscriptions().add(client, topic, name);
     reply.push(3);
     reply.bulk(kind);
     reply.bulk(name);
@@ -54,23 +54,23 @@ void add_subscriptions(ShardEngine& engine, ClientState& client, Topic topic, st
 
 // The connection may close, or its user may lose permissions, while it waits for the other nodes.
 void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
-  ShardEngine& engine = context.engine;
+  DispatchEnv& env = engine_of(context);
   ClientState& client = *context.client;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   object::SlotSet slots = topic == Topic::pattern ? object::SlotSet::all() : object::SlotSet();
   for (const std::string& name : names) slots.add(object::key_slot(name));
-  if (engine.outbox().receives(slots)) {
-    return add_subscriptions(engine, client, topic, kind, names, context.reply);
+  if (env.outbox().receives(slots)) {
+    return add_subscriptions(env, client, topic, kind, names, context.reply);
   }
-  auto complete = [&engine, &client, topic, kind, id = client.id, user = client.user,
+  auto complete = [&env, &client, topic, kind, id = client.id, user = client.user,
                    names = std::move(names), finish = context.defer()]() mutable {
     finish([&](ReplyWriter& reply) {
-      if (engine.clients().state_of(id) == nullptr) return;
-      if (client.user != user && client.restricted_as != 0) return engine.clients().close(id);
-      add_subscriptions(engine, client, topic, kind, names, reply);
+      if (env.clients().state_of(id) == nullptr) return;
+      if (client.user != user && client.restricted_as != 0) return env.clients().close(id);
+      add_subscriptions(env, client, topic, kind, names, reply);
     });
   };
-  engine.coroutines().start(engine.outbox().request_messages(slots, std::move(complete)));
+  env.coroutines().start(env.outbox().request_messages(slots, std::move(complete)));
 }
 
 // Without names, it unsubscribes the client from everything of that topic.
@@ -91,7 +91,7 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
     context.reply.integer(static_cast<int64_t>(count_of(client, topic)));
   };
   for (const std::string& name : names) {
-    context.engine.subscriptions().remove(*context.client, topic, name);
+    engine_of(context).subscriptions().remove(*context.client, topic, name);
     send_reply(&name);
   }
   if (names.empty()) send_reply(nullptr);
@@ -99,7 +99,7 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
 
 void publish(CommandContext& context, Topic topic) {
   using Kind = PubsubMessage::Kind;
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   const Kind kind = topic == Topic::channel ? Kind::publish : Kind::spublish;
   const std::string_view channel = context.args[1], text = context.args[2];
   Subscriptions& subscriptions = engine.subscriptions();
@@ -121,8 +121,8 @@ void publish(CommandContext& context, Topic topic) {
 // single leader reports those of the whole cluster. So a replica reports none to such a client,
 // which it recognizes by READONLY.
 bool leaves_counting_to_master(const CommandContext& context) {
-  const cluster::ClusterView& view = context.engine.cluster().view();
-  return acts_as_one_server(context.engine) && view.has_one_leader() && !view.self_leads(0) &&
+  const cluster::ClusterView& view = context.env.cluster().view();
+  return acts_as_one_server(context.env) && view.has_one_leader() && !view.self_leads(0) &&
          context.client != nullptr && context.client->reads_replicas;
 }
 
@@ -137,17 +137,17 @@ void add_names(std::string_view reply, std::set<std::string, std::less<>>& names
 void reply_channels(CommandContext& context, Topic topic) {
   if (context.args.size() > 3) return reply_wrong_arity(context);
   std::set<std::string, std::less<>> names;
-  context.engine.subscriptions().visit(topic, [&](std::string_view name) {
+  engine_of(context).subscriptions().visit(topic, [&](std::string_view name) {
     if (context.args.size() < 3 || glob_match(context.args[2], name)) names.emplace(name);
   });
   const auto write = [](ReplyWriter& reply, const auto& all) {
     reply.array(all.size());
     for (const std::string& name : all) reply.bulk(name);
   };
-  if (context.slots != nullptr || !acts_as_one_server(context.engine)) {
+  if (context.slots != nullptr || !acts_as_one_server(engine_of(context))) {
     return write(context.reply, names);
   }
-  run_on_other_nodes(context.engine, context.request())
+  run_on_other_nodes(engine_of(context), context.request())
       .then([names = std::move(names), write,
              finish = context.defer()](const NodeResponses& others) mutable {
         for (const NodeResponse& other : others) add_names(other.bytes(), names);
@@ -161,7 +161,7 @@ void reply_counts(CommandContext& context, Topic topic) {
   const Args names = context.args.subspan(2);
   std::vector<uint64_t> counts;
   for (const std::string_view name : names) {
-    counts.push_back(context.engine.subscriptions().subscribers(topic, name));
+    counts.push_back(engine_of(context).subscriptions().subscribers(topic, name));
   }
   if (context.slots != nullptr) {
     context.reply.array(counts.size());
@@ -178,10 +178,10 @@ void reply_counts(CommandContext& context, Topic topic) {
   if (leaves_counting_to_master(context)) {
     return write(context.reply, names, std::vector<uint64_t>(names.size()));
   }
-  if (!acts_as_one_server(context.engine)) return write(context.reply, names, counts);
-  run_on_other_nodes(context.engine, context.request())
+  if (!acts_as_one_server(engine_of(context))) return write(context.reply, names, counts);
+  run_on_other_nodes(engine_of(context), context.request())
       .then([channels = std::vector<std::string>(names.begin(), names.end()), counts, write,
-             &random = context.engine.random(),
+             &random = context.env.random(),
              finish = context.defer()](const NodeResponses& others) mutable {
         for (const NodeResponse& other : others) {
           GatheredReply part(Gather::sums, random);
@@ -222,7 +222,8 @@ void pubsub_shardnumsub_command(CommandContext& context) {
 }
 
 void pubsub_numpat_command(CommandContext& context) {
-  context.reply.integer(static_cast<int64_t>(context.engine.subscriptions().names(Topic::pattern)));
+  context.reply.integer(
+      static_cast<int64_t>(engine_of(context).subscriptions().names(Topic::pattern)));
 }
 
 void pubsub_help_command(CommandContext& context) {
@@ -294,10 +295,29 @@ constexpr CommandSpec kPubsubCommands[] = {
                 "O(N) for N channels", "Cancels the named channel subscriptions, or all of them."),
 };
 
+void monitor_command(CommandContext& context) {
+  if (context.transaction != nullptr) {
+    return context.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
+  }
+  engine_of(context).subscriptions().add(*context.client, Topic::requests, {});
+  context.reply.ok();
+}
+
+constexpr CommandSpec kMonitorCommands[] = {
+    CommandSpec("monitor", 1,
+                kDiagnosis | command_flag::kConstantTime | command_flag::kUsesAllDatabases, {},
+                &monitor_command, "", "1.0.0", "O(1) for each request of any client",
+                "Streams a line for each command that clients send."),
+};
+
 }  // namespace
 
 void register_pubsub_commands(CommandTable& table) {
   table.add(command_group::kPubsub, acl_category::kPubsub, kPubsubCommands);
+}
+
+void register_monitor_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kMonitorCommands);
 }
 
 }  // namespace quorate::redis

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -19,13 +19,13 @@ bool reaches_a_quorum(const cluster::ClusterView& view) {
 
 }  // namespace
 
-std::string_view readiness_of(ShardEngine& engine) {
-  const cluster::ClusterView& view = engine.cluster().view();
+std::string_view readiness_of(ShardEnv& env) {
+  const cluster::ClusterView& view = env.cluster().view();
   if (view.yet_to_join()) return "joining";
   if (view.load_interrupted()) return "load_interrupted";
-  if (engine.availability().loading_locally()) return "loading";
-  if (engine.availability().awaits_copy()) return "copying";
-  if (engine.availability().is_obsolete_region()) return "forgotten";
+  if (env.availability().loading_locally()) return "loading";
+  if (env.availability().awaits_copy()) return "copying";
+  if (env.availability().is_obsolete_region()) return "forgotten";
   if (view.seed_conflict()) return "conflict";
   if (view.self() == cluster::ClusterView::kNobody) return "leaving";
   const cluster::ClusterView::Node& self = view.member(view.self());
@@ -34,7 +34,7 @@ std::string_view readiness_of(ShardEngine& engine) {
   // Other nodes serve the requests that a node with a stalled disk receives.
   if (!view.self_is_alive() && !view.notes().has_stalled_disk) return liveness_text(self.liveness);
   if (!reaches_a_quorum(view)) return "cut_off";
-  return engine.clustered() && !engine.shard_cluster()->has_joined() ? "joining" : kReady;
+  return env.clustered() && !env.shard_cluster()->has_joined() ? "joining" : kReady;
 }
 
 }  // namespace quorate::redis

@@ -33,13 +33,14 @@ void reconfigure(CommandContext& context, std::string success,
       writer.simple(success);
     });
   };
-  ShardEngine& engine = context.engine;
-  engine.control().executor().post(
-      [&engine, request = std::move(request), reply = std::move(reply)]() mutable {
-        request(engine.control().cluster(),
-                [&engine, reply = std::move(reply)](runtime::Status status) mutable {
-                  engine.loop().post([status = std::move(status),
-                                      reply = std::move(reply)]() mutable { reply(status); });
+  ShardEnv& env = context.env;
+  env.control().executor().post(
+      [&env, request = std::move(request), reply = std::move(reply)]() mutable {
+        request(env.control().cluster(),
+                [&env, reply = std::move(reply)](runtime::Status status) mutable {
+                  env.loop().post([status = std::move(status), reply = std::move(reply)]() mutable {
+                    reply(status);
+                  });
                 });
       });
 }
@@ -121,7 +122,7 @@ runtime::Result<QuorumChanges> parse_quorum_changes(std::span<const std::string>
 void cluster_forget_command(CommandContext& context) {
   const bool is_forced = context.args.size() > 3 && same_name(context.args.back(), "FORCE");
   NodeNames names(context.args.begin() + 2, context.args.end() - (is_forced ? 1 : 0));
-  const auto slots = endangered_slots(context.engine.cluster().view(), names, is_forced);
+  const auto slots = endangered_slots(context.env.cluster().view(), names, is_forced);
   if (!slots.empty() && !is_forced) return context.reply.error(kWouldLoseMajority);
   std::string success = slots.empty() ? "OK" : "OK, these slots may have lost writes:";
   for (const auto& range : slots) success += fmt::format(" {}-{}", range.front(), range.back());
@@ -138,7 +139,7 @@ bool changes_quorum(CommandContext& context, std::span<const std::string> change
   };
   const auto parsed = parse_quorum_changes(changes);
   if (!parsed) return refuse(parsed.error().message);
-  const cluster::ClusterView& view = context.engine.cluster().view();
+  const cluster::ClusterView& view = context.env.cluster().view();
   const auto coordinators = cluster::kCoordinatorsNames.at(std::to_underlying(view.coordinators()));
   if (!view.alone() && !view.configuration().is_chosen() && !parsed->coordinators.empty() &&
       !same_name(parsed->coordinators, coordinators)) {

@@ -5,6 +5,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"
@@ -14,7 +15,7 @@ namespace {
 
 // As with REPLCONF ACK, there is no reply here unless the command fails.
 void dyn_link_command(CommandContext& context) {
-  ShardRegions* const regions = context.engine.regions();
+  ShardRegions* const regions = engine_of(context).regions();
   if (regions == nullptr || context.client == nullptr) {
     return context.reply.error("ERR this node cannot be linked");
   }
@@ -43,19 +44,19 @@ void write_region_link(ReplyWriter& reply, std::string_view region, const Region
   }
 }
 
-void reply_regions(ReplyWriter& reply, const ShardEngine& engine, const RegionStats& stats) {
+void reply_regions(ReplyWriter& reply, const ShardEnv& env, const RegionStats& stats) {
   reply.map(3);
   reply.bulk("region");
-  reply.bulk(engine.settings().region.name);
+  reply.bulk(env.settings().region.name);
   reply.bulk("stage");
-  reply.bulk(region_stage_text(engine.cluster().view().regions().identity.stage));
+  reply.bulk(region_stage_text(env.cluster().view().regions().identity.stage));
   reply.bulk("links");
   reply.array(stats.links.size());
   for (const auto& [region, link] : stats.links) write_region_link(reply, region, link);
 }
 
 void forget_region(CommandContext& context, const std::string& region) {
-  const cluster::RegionState& state = context.engine.cluster().view().regions();
+  const cluster::RegionState& state = context.env.cluster().view().regions();
   if (region == state.identity.name)
     return context.reply.error("ERR a region cannot forget itself");
   if (!state.others.contains(region)) return context.reply.error("ERR no such region was linked");
@@ -65,7 +66,7 @@ void forget_region(CommandContext& context, const std::string& region) {
     record.forgotten = true;
     return std::vector{record.setting(region)};
   };
-  change_settings(context.engine, forget, [finish = context.defer()](const auto& status) mutable {
+  change_settings(context.env, forget, [finish = context.defer()](const auto& status) mutable {
     finish([&](ReplyWriter& reply) { reply_status(reply, status); });
   });
 }
@@ -73,7 +74,7 @@ void forget_region(CommandContext& context, const std::string& region) {
 // If the source returns, audits fetch the rest as they would any changes that were missed.
 void accept_partial_copy(CommandContext& context) {
   using Stage = cluster::RegionIdentity::Stage;
-  if (context.engine.cluster().view().regions().identity.stage != Stage::copying)
+  if (context.env.cluster().view().regions().identity.stage != Stage::copying)
     return context.reply.error("ERR this region is not receiving its first copy");
   const auto complete = [](const cluster::MemberList& members) {
     spdlog::warn("DYN.REGIONS ACCEPT PARTIAL: this region serves the keys that it has so far");
@@ -81,7 +82,7 @@ void accept_partial_copy(CommandContext& context) {
     identity.stage = Stage::complete;
     return std::vector{identity.setting(members)};
   };
-  change_settings(context.engine, complete, [finish = context.defer()](const auto& status) mutable {
+  change_settings(context.env, complete, [finish = context.defer()](const auto& status) mutable {
     finish([&](ReplyWriter& reply) { reply_status(reply, status); });
   });
 }
@@ -95,7 +96,7 @@ void dyn_regions_command(CommandContext& context) {
     return forget_region(context, std::string(context.args[2]));
   }
   if (context.args.size() != 1) return context.reply.error(kSyntaxError);
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   if (engine.regions() == nullptr) return reply_regions(context.reply, engine, {});
   engine.regions()->gather_stats(
       [&engine, finish = context.defer()](const RegionStats& stats) mutable {

@@ -37,7 +37,7 @@ bool is_host(std::string_view text) {
 }
 
 void change_and_reply(CommandContext& context, SettingsChange change) {
-  change_settings(context.engine, std::move(change),
+  change_settings(context.env, std::move(change),
                   [finish = context.defer()](const auto& status) mutable {
                     finish([&](ReplyWriter& reply) { reply_status(reply, status); });
                   });
@@ -51,7 +51,7 @@ void set_master(CommandContext& context, const std::string& host, uint16_t port)
       client != nullptr && is_demotion_by_sentinel(*client, context.spec, context.args);
   const auto refused = std::make_shared<bool>(false);
   change_settings(
-      context.engine,
+      context.env,
       [host, port, by_sentinel, refused](const cluster::MemberList& members) {
         *refused = by_sentinel && promotion_of(members) == cluster::Promotion::written;
         if (*refused) return std::vector<cluster::Setting>();
@@ -70,18 +70,18 @@ void set_master(CommandContext& context, const std::string& host, uint16_t port)
 
 // The node that has the link learns of a promotion by gossip, and applies the master's commands
 // until then.
-runtime::Async<void> reply_when_unlinked(ShardEngine& engine, Finish finish) {
+runtime::Async<void> reply_when_unlinked(ShardEnv& env, Finish finish) {
   constexpr uint64_t kPollUs = 10'000, kTimeoutUs = 5'000'000;
   static constexpr std::string_view kRole[] = {"role"};
-  const uint64_t deadline_us = engine.loop().clock().monotonic_us() + kTimeoutUs;
+  const uint64_t deadline_us = env.loop().clock().monotonic_us() + kTimeoutUs;
   for (;;) {
-    const NodeResponses others = co_await run_admin_command(engine, kRole).all();
+    const NodeResponses others = co_await run_admin_command(env, kRole).all();
     if (std::ranges::all_of(others,
                             [](const NodeResponse& of) { return of.body == reply::kZero; })) {
       co_return finish([](ReplyWriter& reply) { reply.ok(); });
     }
-    if (engine.loop().clock().monotonic_us() >= deadline_us) break;
-    co_await runtime::delay(engine.loop(), kPollUs);
+    if (env.loop().clock().monotonic_us() >= deadline_us) break;
+    co_await runtime::delay(env.loop(), kPollUs);
   }
   finish([](ReplyWriter& reply) {
     reply.error("UNCERTAIN another node may still replicate the master");
@@ -89,16 +89,16 @@ runtime::Async<void> reply_when_unlinked(ShardEngine& engine, Finish finish) {
 }
 
 void promote_cluster(CommandContext& context) {
-  ShardEngine& engine = context.engine;
-  if (const auto is_complete = engine.cluster().view().left_out().check_none(); !is_complete) {
+  ShardEnv& env = context.env;
+  if (const auto is_complete = env.cluster().view().left_out().check_none(); !is_complete) {
     return context.reply.error("ERR The promotion is refused: " + is_complete.error().message);
   }
-  auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
+  auto wait = [&env, finish = context.defer()](const runtime::Status& status) mutable {
     if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-    engine.coroutines().start(reply_when_unlinked(engine, std::move(finish)));
+    env.coroutines().start(reply_when_unlinked(env, std::move(finish)));
   };
   change_settings(
-      engine,
+      env,
       [](const cluster::MemberList& members) {
         return std::vector{ReplicatedMaster::none(members)};
       },
@@ -107,7 +107,7 @@ void promote_cluster(CommandContext& context) {
 
 void replicaof_command(CommandContext& context) {
   const std::string_view host = context.args[1];
-  const auto& followed = context.engine.cluster().view().followed();
+  const auto& followed = context.env.cluster().view().followed();
   if (same_name(host, "NO") && same_name(context.args[2], "ONE")) {
     if (followed) return promote_cluster(context);
     return context.reply.ok();
@@ -120,7 +120,7 @@ void replicaof_command(CommandContext& context) {
   if (followed && followed->host == host && followed->port == *port) {
     return context.reply.simple("OK Already connected to specified master");
   }
-  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
+  if (context.env.is_region()) return context.reply.error(kNotWhileLinked);
   set_master(context, std::string(host), static_cast<uint16_t>(*port));
 }
 
@@ -131,7 +131,7 @@ void dyn_leftout_command(CommandContext& context) {
     });
   }
   if (context.args.size() != 1) return context.reply.error(kSyntaxError);
-  const cluster::LeftOut& counts = context.engine.cluster().view().left_out();
+  const cluster::LeftOut& counts = context.env.cluster().view().left_out();
   context.reply.map(2);
   context.reply.bulk("commands");
   context.reply.integer(static_cast<int64_t>(counts.commands));
@@ -180,7 +180,7 @@ void reply_as_replica(ReplyWriter& reply, const ReplicatedMaster& master,
 // Responds to reply_when_unlinked() with the number of shards that still act as a replica.
 void reply_replicating_shards(CommandContext& context) {
   reply_from_shards<bool>(
-      context, [](ShardEngine& each) { return each.role().is_replica(); },
+      context, [](ShardEnv& each) { return each.role().is_replica(); },
       [](ReplyWriter& reply, const std::vector<bool>& shards) {
         reply.integer(std::ranges::count(shards, true));
       });
@@ -188,11 +188,11 @@ void reply_replicating_shards(CommandContext& context) {
 
 void role_command(CommandContext& context) {
   if (context.slots != nullptr) return reply_replicating_shards(context);
-  const cluster::ClusterView& view = context.engine.cluster().view();
-  const auto* const listed = context.engine.settings().redirects ? listed_master(view) : nullptr;
+  const cluster::ClusterView& view = context.env.cluster().view();
+  const auto* const listed = context.env.settings().redirects ? listed_master(view) : nullptr;
   if (listed != nullptr && !view.followed()) {
     ReplicatedMaster master;
-    master.host = listed->host_for(context.engine.settings().endpoint_type);
+    master.host = listed->host_for(context.env.settings().endpoint_type);
     master.port = listed->address.port;
     master.linked = listed->healthy();
     return reply_as_replica(context.reply, master, {});
@@ -205,7 +205,7 @@ void role_command(CommandContext& context) {
     return reply_as_replica(context.reply, master, {});
   }
   using OwnStreams = std::pair<ReplicationStreamStats, MasterLinkStats>;
-  auto add_own = [&here = context.engine, master = view.followed(),
+  auto add_own = [&here = engine_of(context), master = view.followed(),
                   finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
     here.on_every_shard<OwnStreams>(
         [](ShardEngine& each) {
@@ -219,7 +219,7 @@ void role_command(CommandContext& context) {
           });
         });
   };
-  fetch_other_streams(context.engine, std::move(add_own));
+  fetch_other_streams(engine_of(context), std::move(add_own));
 }
 
 // ---- the table's entries

@@ -15,7 +15,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/cluster_replies.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/engine/slot_ranges.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -27,14 +27,14 @@ using cluster::ClusterView;
 
 // Writes an error reply unless the client is connected to sentinel-port and this node is a member.
 bool is_sentinel(CommandContext& context) {
-  const bool is = context.engine.is_sentinel_for(*context.client) &&
-                  context.engine.cluster().view().self() != ClusterView::kNobody;
+  const bool is = context.env.is_sentinel_for(*context.client) &&
+                  context.env.cluster().view().self() != ClusterView::kNobody;
   if (!is) context.reply.error("ERR unknown command 'sentinel'");
   return is;
 }
 
 bool names_master(const CommandContext& context) {
-  return context.args[2] == context.engine.settings().sentinel_master;
+  return context.args[2] == context.env.settings().sentinel_master;
 }
 
 bool is_about_master(CommandContext& context) {
@@ -44,16 +44,16 @@ bool is_about_master(CommandContext& context) {
 }
 
 cluster::NodeAddress address_of(const CommandContext& context, ClusterView::Place place) {
-  const ClusterView::Node& node = context.engine.cluster().view().member(place);
+  const ClusterView::Node& node = context.env.cluster().view().member(place);
   cluster::NodeAddress address = node.address;
-  address.ip = node.host_for(context.engine.settings().endpoint_type);
+  address.ip = node.host_for(context.env.settings().endpoint_type);
   address.port = node.port_for(context.client->encrypted);
   if (address.ip.empty()) address.ip = ip_part(context.client->local_address);
   return address;
 }
 
-bool serves(const ShardEngine& engine) {
-  return !engine.availability().loading() && sees_quorum(engine.cluster().view());
+bool serves(const ShardEnv& env) {
+  return !env.availability().loading() && sees_quorum(env.cluster().view());
 }
 
 bool takes_clients(const ClusterView::Node& node) {
@@ -89,8 +89,8 @@ std::vector<ClusterView::Place> others(const ClusterView& view) {
 }
 
 void reply_node(CommandContext& context, ClusterView::Place place, std::string_view flags) {
-  const ClusterView& view = context.engine.cluster().view();
-  const EngineSettings& settings = context.engine.settings();
+  const ClusterView& view = context.env.cluster().view();
+  const EngineSettings& settings = context.env.settings();
   const auto [ip, client_port, peer_port] = address_of(context, place);
   const std::string port =
       std::to_string(flags == "sentinel" ? settings.sentinel_port : client_port);
@@ -117,14 +117,14 @@ void reply_node(CommandContext& context, ClusterView::Place place, std::string_v
 }
 
 void reply_master(CommandContext& context) {
-  reply_node(context, master_of(context.engine.cluster().view()),
-             serves(context.engine) ? "master" : "master,s_down");
+  reply_node(context, master_of(context.env.cluster().view()),
+             serves(context.env) ? "master" : "master,s_down");
 }
 
 void sentinel_ckquorum_command(CommandContext& context) {
   if (!is_about_master(context)) return;
-  const size_t usable = others(context.engine.cluster().view()).size() + 1;
-  if (serves(context.engine)) {
+  const size_t usable = others(context.env.cluster().view()).size() + 1;
+  if (serves(context.env)) {
     return context.reply.simple(fmt::format(
         "OK {} usable Sentinels. Quorum and failover authorization can be reached", usable));
   }
@@ -137,8 +137,8 @@ void sentinel_ckquorum_command(CommandContext& context) {
 // A node that cannot serve replies with null, so that the client tries the next Sentinel.
 void sentinel_address_command(CommandContext& context) {
   if (!is_sentinel(context)) return;
-  if (!serves(context.engine) || !names_master(context)) return context.reply.null_array();
-  const auto address = address_of(context, master_of(context.engine.cluster().view()));
+  if (!serves(context.env) || !names_master(context)) return context.reply.null_array();
+  const auto address = address_of(context, master_of(context.env.cluster().view()));
   context.reply.array(2);
   context.reply.bulk(address.ip);
   context.reply.bulk(std::to_string(address.port));
@@ -156,14 +156,14 @@ void sentinel_masters_command(CommandContext& context) {
 
 void sentinel_replicas_command(CommandContext& context) {
   if (!is_about_master(context)) return;
-  const auto places = replicas_of_master(context.engine.cluster().view());
+  const auto places = replicas_of_master(context.env.cluster().view());
   context.reply.array(places.size());
   for (const ClusterView::Place place : places) reply_node(context, place, "slave");
 }
 
 void sentinel_sentinels_command(CommandContext& context) {
   if (!is_about_master(context)) return;
-  const auto places = others(context.engine.cluster().view());
+  const auto places = others(context.env.cluster().view());
   context.reply.array(places.size());
   for (const ClusterView::Place place : places) reply_node(context, place, "sentinel");
 }
@@ -204,18 +204,18 @@ constexpr CommandSpec kSentinelCommands[] = {
 }  // namespace
 
 std::optional<cluster::NodeAddress> master_of_listed_replica(const CommandContext& context) {
-  const ClusterView& view = context.engine.cluster().view();
-  if (context.engine.settings().sentinel_port == 0 ||
+  const ClusterView& view = context.env.cluster().view();
+  if (context.env.settings().sentinel_port == 0 ||
       !std::ranges::contains(replicas_of_master(view), view.self())) {
     return std::nullopt;
   }
   return address_of(context, master_of(view));
 }
 
-void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
-  const ClusterView& view = engine.cluster().view();
-  const EngineSettings& settings = engine.settings();
-  if (settings.sentinel_port == 0 || view.self() == ClusterView::kNobody || !serves(engine)) return;
+void publish_master_switch(ShardEnv& env, Subscriptions& subscriptions, const ClusterView& before) {
+  const ClusterView& view = env.cluster().view();
+  const EngineSettings& settings = env.settings();
+  if (settings.sentinel_port == 0 || view.self() == ClusterView::kNobody || !serves(env)) return;
   if (before.self() == ClusterView::kNobody) return;
   const ClusterView::Node &was = before.member(master_of(before)),
                           &is = view.member(master_of(view));
@@ -224,7 +224,7 @@ void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
     const std::string message = fmt::format("{} {} {} {} {}", settings.sentinel_master,
                                             was.host_for(settings.endpoint_type), was.port_for(tls),
                                             is.host_for(settings.endpoint_type), is.port_for(tls));
-    engine.subscriptions().deliver_by_transport("+switch-master", message, tls);
+    subscriptions.deliver_by_transport("+switch-master", message, tls);
   }
 }
 

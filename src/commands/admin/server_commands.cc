@@ -16,7 +16,7 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/background_saves.h"
 #include "quorate/engine/help.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -39,7 +39,7 @@ constexpr std::string_view kSaveInProgress = "ERR Background save already in pro
 void debug_sleep(CommandContext& context) {
   const double seconds = std::strtod(std::string(context.args[2]).c_str(), nullptr);
   const double bounded = std::isnan(seconds) ? 0 : std::clamp(seconds, 0.0, kSleepSecondsMax);
-  context.engine.run_after(
+  context.env.run_after(
       static_cast<uint64_t>(bounded * kSecondUs),
       [finish = context.defer()]() mutable { finish([](ReplyWriter& reply) { reply.ok(); }); });
 }
@@ -48,7 +48,7 @@ void debug_cold_read_delay(CommandContext& context) {
   const auto delay_us = integer_argument(context, 2);
   if (!delay_us) return;
   if (*delay_us < 0) return context.reply.error(kNotAnInteger);
-  context.engine.store().cold_reader().set_delay_us(static_cast<uint64_t>(*delay_us));
+  context.env.store().cold_reader().set_delay_us(static_cast<uint64_t>(*delay_us));
   context.reply.ok();
 }
 
@@ -84,7 +84,7 @@ std::string save_error(const runtime::Status& status) {
 // Defers the reply. The returned function sends `success`, or the error that it is given unless
 // that is empty. It may be called on any thread.
 auto reply_to_save(CommandContext& context, std::string_view success) {
-  return [&loop = context.engine.loop(), success,
+  return [&loop = context.env.loop(), success,
           finish = std::make_shared<Finish>(context.defer())](std::string_view text) {
     loop.post([finish, success, error = std::string(text)] {
       (*finish)([&](ReplyWriter& reply) {
@@ -99,7 +99,7 @@ auto reply_to_save(CommandContext& context, std::string_view success) {
 }
 
 void save_command(CommandContext& context) {
-  ServerControl& control = context.engine.control();
+  ServerControl& control = context.env.control();
   control.executor().post([&control, send_reply = reply_to_save(context, "OK")] {
     const bool is_started = control.save_dump(
         [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
@@ -112,10 +112,10 @@ void accept_partial_load(CommandContext& context) {
   if (args.size() != 3 || !same_name(args[1], "ACCEPT") || !same_name(args[2], "PARTIAL")) {
     return context.reply.error(kSyntaxError);
   }
-  const cluster::ClusterView& view = context.engine.cluster().view();
+  const cluster::ClusterView& view = context.env.cluster().view();
   if (!view.load_interrupted()) return context.reply.error("ERR No load was interrupted");
   change_settings(
-      context.engine,
+      context.env,
       [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
         std::vector<cluster::Setting> ended;  // It stays empty if another load has begun meanwhile.
         const auto now = cluster::LoadState::of(members);
@@ -131,7 +131,7 @@ void accept_partial_load(CommandContext& context) {
 
 // Defers the reply. The returned function sends it, and may be called on any thread.
 auto reply_with_status(CommandContext& context) {
-  return [&loop = context.engine.loop(),
+  return [&loop = context.env.loop(),
           finish = std::make_shared<Finish>(context.defer())](runtime::Status status) {
     loop.post([finish, status = std::move(status)] {
       (*finish)([&](ReplyWriter& reply) {
@@ -151,9 +151,9 @@ void dyn_load_command(CommandContext& context) {
   if (file.empty() || file.find('/') != std::string_view::npos) {
     return context.reply.error("ERR the file name must not contain a path");
   }
-  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
-  if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
-  ServerControl& control = context.engine.control();
+  if (context.env.is_region()) return context.reply.error(kNotWhileLinked);
+  if (context.env.role().is_replica()) return context.reply.error(kReadOnlyReplica);
+  ServerControl& control = context.env.control();
   control.executor().post([&control, name = std::string(file), done = reply_with_status(context)] {
     control.load_dump({name}, done);
   });
@@ -167,9 +167,9 @@ void dyn_upload_command(CommandContext& context) {
   if (context.args[3].size() > kPartBytesMax) {
     return context.reply.error("ERR a part of an upload has at most 1 MiB");
   }
-  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
-  if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
-  ServerControl& control = context.engine.control();
+  if (context.env.is_region()) return context.reply.error(kNotWhileLinked);
+  if (context.env.role().is_replica()) return context.reply.error(kReadOnlyReplica);
+  ServerControl& control = context.env.control();
   control.executor().post([&control, id, offset, bytes = std::string(context.args[3]),
                            done = reply_with_status(context)] {
     done(control.upload_dump(static_cast<uint64_t>(id), static_cast<uint64_t>(offset), bytes));
@@ -178,7 +178,7 @@ void dyn_upload_command(CommandContext& context) {
 
 // The snapshot cannot begin before the transaction has ended, so it is only scheduled, as in Redis.
 void schedule_save(CommandContext& context) {
-  ServerControl& control = context.engine.control();
+  ServerControl& control = context.env.control();
   control.executor().post([&control,
                            send_reply = reply_to_save(context, "Background saving scheduled")] {
     const auto error = std::make_shared<std::string>();  // A save that is refused ends at once.
@@ -192,7 +192,7 @@ void bgsave_command(CommandContext& context) {
   const bool schedule = context.args.size() == 2 && same_name(context.args[1], "SCHEDULE");
   if (context.args.size() > 1 && !schedule) return context.reply.error(kSyntaxError);
   if (context.transaction != nullptr) return schedule_save(context);
-  ServerControl& control = context.engine.control();
+  ServerControl& control = context.env.control();
   control.executor().post([&saves = dynamic_cast<BackgroundSaves&>(control),
                            send_reply = reply_to_save(context, "Background saving started")] {
     const bool is_started = saves.save_in_background(
@@ -205,9 +205,9 @@ void bgsave_command(CommandContext& context) {
 void bgrewriteaof_command(CommandContext& context) {
   reply_from_shards<bool>(
       context,
-      [](ShardEngine& engine) {
-        const bool running = engine.store().checkpoint_state().is_running;
-        if (!running) engine.store().checkpoint([] {});
+      [](ShardEnv& env) {
+        const bool running = env.store().checkpoint_state().is_running;
+        if (!running) env.store().checkpoint([] {});
         return running;
       },
       [](ReplyWriter& reply, const std::vector<bool>& running) {
@@ -218,7 +218,7 @@ void bgrewriteaof_command(CommandContext& context) {
 }
 
 void module_list_command(CommandContext& context) {
-  reply_module_list(context.reply, context.engine.commands());
+  reply_module_list(context.reply, context.env.commands());
 }
 
 void module_help_command(CommandContext& context) {
@@ -233,24 +233,24 @@ void lolwut_command(CommandContext& context) {
   if (args.size() > 2 && same_name(args[1], "VERSION") && !integer_argument(context, 2)) return;
   std::string text;
   for (size_t row = 0; row < kRows; ++row) {
-    uint64_t bits = context.engine.random().next();
+    uint64_t bits = context.env.random().next();
     for (size_t column = 0; column < kColumns; ++column, bits >>= 1) {
       text += (bits & 1) != 0 ? '/' : '\\';
     }
     text += '\n';
   }
-  const ServerInfo& server = context.engine.control().info();
+  const ServerInfo& server = context.env.control().info();
   context.reply.verbatim(
       "txt", text + "\nRedis ver. " + server.redis_version + " (Quorate " + server.version + ")\n");
 }
 
 void lastsave_command(CommandContext& context) {
-  context.reply.integer(static_cast<int64_t>(last_save_ms(context.engine.control()) / 1000));
+  context.reply.integer(static_cast<int64_t>(last_save_ms(context.env.control()) / 1000));
 }
 
 void time_command(CommandContext& context) {
   constexpr int64_t kSecond = 1'000'000;
-  const auto now_us = static_cast<int64_t>(context.engine.loop().clock().latest_wall_us());
+  const auto now_us = static_cast<int64_t>(context.env.loop().clock().latest_wall_us());
   context.reply.array(2);
   context.reply.bulk_integer(now_us / kSecond);
   context.reply.bulk_integer(now_us % kSecond);
@@ -260,12 +260,11 @@ void shutdown_command(CommandContext& context) {
   ShutdownOptions options;
   if (!parse_shutdown(context.args, options)) return context.reply.error(kSyntaxError);
   if (options.abort) return context.reply.error("ERR No shutdown in progress.");
-  ServerControl& control = context.engine.control();
+  ServerControl& control = context.env.control();
   // The client's later commands do not run. If a required save fails, the server keeps running,
   // unless FORCE was given.
   context.client->shuts_down = true;
-  control.executor().post([&control, &loop = context.engine.loop(), options,
-                           client = context.client,
+  control.executor().post([&control, &loop = context.env.loop(), options, client = context.client,
                            finish = std::make_shared<Finish>(context.defer())] {
     const bool saves = options.save || (!options.nosave && control.saves_at_end());
     if (!saves) return control.shutdown();

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/baseline.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"
@@ -27,14 +27,14 @@ using object::Version;
 constexpr size_t kContextArgument = 2;
 
 std::string token_of(CommandContext& context, const CausalContext& seen) {
-  return context.engine.context_seal().seal(object::NamedContext::of(seen, context.space.actors()),
-                                            {context.keys[0].location(), context.keys[0].name});
+  return context.env.context_seal().seal(object::NamedContext::of(seen, context.space.actors()),
+                                         {context.keys[0].location(), context.keys[0].name});
 }
 
 // Decodes the context token. Dots of actors that this node does not know are dropped, because they
 // cover no version that it stores. Returns nothing after writing an error reply.
 std::optional<CausalContext> context_argument(CommandContext& context) {
-  const auto given = context.engine.context_seal().open(
+  const auto given = context.env.context_seal().open(
       context.args[kContextArgument], {context.keys[0].location(), context.keys[0].name});
   if (given) return given->known_to(context.space.actors());
   context.reply.error("ERR " + given.error().message);
@@ -55,7 +55,7 @@ CausalContext with_expired(CausalContext seen, const Object& object, uint64_t no
 
 // Under last-write-wins only the newest value counts, whatever the client has seen.
 bool last_write_wins(const CommandContext& context) {
-  const auto& policies = context.engine.cluster().view().conflict_policies();
+  const auto& policies = context.env.cluster().view().conflict_policies();
   return policies.last_wins(context.keys[0].name);
 }
 
@@ -77,7 +77,7 @@ std::vector<object::SiblingValue> values_of(CommandContext& context, const Objec
 // size of its siblings. `left` has the versions that the new value does not supersede.
 bool refuses_sibling(CommandContext& context, const Object& object, const Object& left,
                      std::string_view value) {
-  const EngineSettings& settings = context.engine.settings();
+  const EngineSettings& settings = context.env.settings();
   const size_t before = object::count_values(object);
   const size_t after = object::count_values(left) + 1;
   if (after > settings.siblings_max && after > before) {
@@ -159,7 +159,7 @@ void dyn_put_command(CommandContext& context) {
   if (!key.exists && storage::is_visible(key.entry)) seen.join(context.space.seen(key));
   const Object left = object::uncovered_part(object, seen);
   const std::string_view value = context.args[kValueArgument];
-  EngineStatistics& statistics = context.engine.statistics();
+  EngineStatistics& statistics = context.env.statistics();
   if (refuses_sibling(context, object, left, value)) {
     ++statistics.siblings_refused;
     return;

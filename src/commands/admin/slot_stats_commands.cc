@@ -10,7 +10,7 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -79,15 +79,14 @@ std::optional<SlotQuery> order_query(CommandContext& context) {
 }
 
 // Counts only the slots that this shard owns and this node leads.
-std::vector<SlotCount> count_keys_per_slot(ShardEngine& engine, uint16_t db,
-                                           const SlotQuery& query) {
+std::vector<SlotCount> count_keys_per_slot(ShardEnv& env, uint16_t db, const SlotQuery& query) {
   std::vector<SlotCount> counted;
-  const cluster::ClusterView& view = engine.cluster().view();
-  const storage::Table& table = engine.store().table();
+  const cluster::ClusterView& view = env.cluster().view();
+  const storage::Table& table = env.store().table();
   for (unsigned number = query.first; number <= query.last; ++number) {
     const auto slot = static_cast<uint16_t>(number);
     const bool leads = view.alone() || view.self_leads(slot);
-    if (!engine.store().shape().owns(slot) || !leads) continue;
+    if (!env.store().shape().owns(slot) || !leads) continue;
     counted.push_back({slot, table.has_database(db) ? table.counts(db, slot).live : 0});
   }
   return counted;
@@ -102,7 +101,7 @@ void arrange(std::vector<SlotCount>& slots, const SlotQuery& query) {
 }
 
 void cluster_slot_stats_command(CommandContext& context) {
-  if (!is_in_cluster_mode(context.engine)) {
+  if (!is_in_cluster_mode(context.env)) {
     return context.reply.error("ERR This instance has cluster support disabled");
   }
   const Args args = context.args;
@@ -115,8 +114,8 @@ void cluster_slot_stats_command(CommandContext& context) {
   using Counted = std::vector<SlotCount>;
   reply_from_shards<Counted>(
       context,
-      [db = context.db, query = *query](ShardEngine& engine) {
-        return count_keys_per_slot(engine, db, query);
+      [db = context.db, query = *query](ShardEnv& env) {
+        return count_keys_per_slot(env, db, query);
       },
       [query = *query](ReplyWriter& reply, const std::vector<Counted>& shards) {
         Counted all;

@@ -136,9 +136,9 @@ std::string ip_in_address(std::string_view address) {
   return std::string(address);
 }
 
-ClusterStatus assemble_status(ShardEngine& engine, const NodeReport& own_report,
+ClusterStatus assemble_status(ShardEnv& env, const NodeReport& own_report,
                               const NodeResponses& others, const std::string& local_ip) {
-  const cluster::ClusterView& view = engine.cluster().view();
+  const cluster::ClusterView& view = env.cluster().view();
   ClusterStatus status{.members = {}, .replicas = view.configured().replicas};
   status.is_moving = view.is_moving();
   const cluster::Configuration& configuration = view.configuration();
@@ -149,7 +149,7 @@ ClusterStatus assemble_status(ShardEngine& engine, const NodeReport& own_report,
       .node = {}, .report = own_report, .readiness = std::string(own_report.text("readiness"))};
   own.node.id = view.self_id();
   own.node.status = cluster::MemberStatus::left;
-  own.node.address.port = engine.control().info().tcp_port;
+  own.node.address.port = env.control().info().tcp_port;
   for (const cluster::ClusterView::Node& node : view.members()) {
     if (node.id == view.self_id()) {
       own.node = node;
@@ -190,14 +190,14 @@ void dyn_status_command(CommandContext& context) {
   }
   const auto window_us = static_cast<uint64_t>(window_ms) * 1000;
   if (context.slots == nullptr) {
-    const NodeCalls calls =
-        run_on_other_nodes(context.engine, context.request(), window_us + kStatusReportTimeoutUs);
+    const NodeCalls calls = run_on_other_nodes(engine_of(context), context.request(),
+                                               window_us + kStatusReportTimeoutUs);
     const std::string ip =
         context.client == nullptr ? "" : ip_in_address(context.client->local_address);
-    return context.engine.coroutines().start(
-        report_status(context.engine, window_us, calls, ip, context.defer()));
+    return context.env.coroutines().start(
+        report_status(engine_of(context), window_us, calls, ip, context.defer()));
   }
-  observe_node(context.engine, window_us, KeysOf::node,
+  observe_node(engine_of(context), window_us, KeysOf::node,
                [finish = std::make_shared<Finish>(context.defer())](const std::string& before,
                                                                     const std::string& after) {
                  (*finish)([&](ReplyWriter& reply) {

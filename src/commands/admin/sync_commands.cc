@@ -21,12 +21,12 @@ namespace {
 // Returns a Finish that is destroyed on its session's thread, whichever thread drops it last.
 std::shared_ptr<Finish> shared_finish(CommandContext& context) {
   auto finish = std::make_unique<Finish>(context.defer());
-  return {finish.release(), [&origin = context.engine](Finish* last) {
+  return {finish.release(), [&origin = context.env](Finish* last) {
             origin.loop().post([ended = std::unique_ptr<Finish>(last)] {});
           }};
 }
 
-void acknowledge(ShardHandle shard, uint64_t client, std::string_view offset) {
+void acknowledge(ShardHandle<ShardEngine> shard, uint64_t client, std::string_view offset) {
   const auto number = object::parse_integer(offset);
   if (!number || *number < 0) return;
   shard.post([client, to = static_cast<uint64_t>(*number)](ShardEngine& first) {
@@ -35,7 +35,7 @@ void acknowledge(ShardHandle shard, uint64_t client, std::string_view offset) {
 }
 
 // See psync/master/restore_points.h.
-void confirm_backup(ShardHandle shard, uint64_t client, Args args) {
+void confirm_backup(ShardHandle<ShardEngine> shard, uint64_t client, Args args) {
   if (args[2] == kBaseFailedOffset)
     return shard.post(
         [client](ShardEngine& first) { first.outgoing().backup_base_failed(client); });
@@ -49,7 +49,7 @@ void confirm_backup(ShardHandle shard, uint64_t client, Args args) {
 }
 
 // See psync/master/replication_stream.h.
-void request_restore_point(ShardHandle shard, uint64_t client, std::string_view text) {
+void request_restore_point(ShardHandle<ShardEngine> shard, uint64_t client, std::string_view text) {
   const auto number = object::parse_integer(text);
   if (!number) return;
   shard.post([client, number = *number](ShardEngine& first) {
@@ -60,7 +60,7 @@ void request_restore_point(ShardHandle shard, uint64_t client, std::string_view 
 void request_resend(ShardEngine& engine, uint64_t client, Args args) {
   const int64_t db = object::parse_integer(args[2]).value_or(-1);
   if (db < 0 || std::cmp_greater_equal(db, engine.settings().databases)) return;
-  engine.engine(0).post([client, db, name = std::string(args[3])](ShardEngine& first) {
+  engine.handle(0).post([client, db, name = std::string(args[3])](ShardEngine& first) {
     first.outgoing().resend(client, static_cast<uint16_t>(db), name);
   });
 }
@@ -69,19 +69,19 @@ void replconf_command(CommandContext& context) {
   const Args args = context.args;
   ClientState& client = *context.client;
   if (client.replicates && args.size() == 4 && same_name(args[1], "BACKUP")) {
-    return confirm_backup(context.engine.engine(0), client.id, args);
+    return confirm_backup(engine_of(context).handle(0), client.id, args);
   }
   if (client.replicates && args.size() == 4 && same_name(args[1], "RESEND")) {
-    return request_resend(context.engine, client.id, args);
+    return request_resend(engine_of(context), client.id, args);
   }
   if (client.replicates && args.size() == 3 && same_name(args[1], "RESTORE-POINT")) {
-    return request_restore_point(context.engine.engine(0), client.id, args[2]);
+    return request_restore_point(engine_of(context).handle(0), client.id, args[2]);
   }
   if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
   for (size_t i = 1; i < args.size(); i += 2) {
     const std::string_view value = args[i + 1];
     if (same_name(args[i], "ACK")) {  // It gets no reply.
-      return acknowledge(context.engine.engine(0), client.id, value);
+      return acknowledge(engine_of(context).handle(0), client.id, value);
     }
     if (same_name(args[i], "listening-port")) {
       client.listening_port = static_cast<uint16_t>(object::parse_integer(value).value_or(0));
@@ -115,11 +115,11 @@ void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::
 
 // `head` is sent before the file.
 void send_rdb_only(CommandContext& context, const std::string& head) {
-  ServerControl& control = context.engine.control();
+  ServerControl& control = context.env.control();
   const auto finish = shared_finish(context);
   context.client->replies = Replies::none;  // Its later commands get no replies.
   control.executor().post(
-      [&control, &engine = context.engine, client = context.client->id, finish, head] {
+      [&control, &engine = engine_of(context), client = context.client->id, finish, head] {
         control.make_dump(DumpFor::tool, [&engine, client, finish, head](auto dump) {
           engine.loop().post([&engine, client, finish, head, dump = std::move(dump)]() mutable {
             send_dump(engine, client, *finish, head, std::move(dump));
@@ -135,7 +135,7 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
   ClientState& client = *context.client;  // `finish` keeps its session alive
   // A replica gets no replies, so the command is ignored, as in Redis.
   if (client.replicates) return context.reply.error("ERR this connection is a replica already");
-  ShardEngine& origin = context.engine;
+  ShardEngine& origin = engine_of(context);
   const auto finish = shared_finish(context);
   const std::string_view address = client.peer_address;
   NewReplica replica{.client = client.id,
@@ -159,13 +159,14 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
   const bool failover = same_name(option, "FAILOVER");
   SyncRequest request{replica.address, replica.port, replica.replication_id, failover};
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
-  admit_replica(origin, request, [&origin, &client, replica](const std::string& error) {
-    if (!error.empty()) return replica.send_reply("-" + error + "\r\n");
-    if (!origin.clients().pin(client.id)) return;  // It has disconnected meanwhile.
-    client.replicates = true;
-    client.replies = Replies::none;  // Its later commands get no replies.
-    origin.engine(0).post([replica](ShardEngine& first) { first.outgoing().join(replica); });
-  });
+  admit_replica(
+      origin, origin.sessions(), request, [&origin, &client, replica](const std::string& error) {
+        if (!error.empty()) return replica.send_reply("-" + error + "\r\n");
+        if (!origin.clients().pin(client.id)) return;  // It has disconnected meanwhile.
+        client.replicates = true;
+        client.replies = Replies::none;  // Its later commands get no replies.
+        origin.handle(0).post([replica](ShardEngine& first) { first.outgoing().join(replica); });
+      });
 }
 
 void sync_command(CommandContext& context) {
@@ -175,7 +176,7 @@ void sync_command(CommandContext& context) {
 
 void psync_command(CommandContext& context) {
   if (context.client->wants_dump_only) {
-    const std::string& id = context.engine.control().info().run_id;
+    const std::string& id = context.env.control().info().run_id;
     return send_rdb_only(context, "+FULLRESYNC " + id + " 0\r\n");
   }
   const auto offset = integer_argument(context, 2);

@@ -113,9 +113,9 @@ void start_tracking(ShardEngine& engine, uint64_t id, ClientTracking wanted,
 // Finds the client that receives the invalidations, and then starts tracking.
 void start_redirected(CommandContext& context, ClientTracking wanted) {
   const uint64_t target = wanted.redirect.client;
-  context.engine.clients().pin(context.client->id);
-  context.engine.redirect_targets().find(
-      target, [&engine = context.engine, id = context.client->id, wanted = std::move(wanted),
+  context.env.clients().pin(context.client->id);
+  engine_of(context).redirect_targets().find(
+      target, [&engine = engine_of(context), id = context.client->id, wanted = std::move(wanted),
                finish = std::make_shared<Finish>(context.defer())](const auto& found) mutable {
         if (!found) {
           return (*finish)([](ReplyWriter& reply) {
@@ -132,7 +132,7 @@ void client_tracking_command(CommandContext& context) {
   if (!options) return;
   ClientState& client = *context.client;
   if (same_name(context.args[2], "OFF")) {
-    context.engine.tracking().stop(client);
+    engine_of(context).tracking().stop(client);
     return context.reply.ok();
   }
   if (!same_name(context.args[2], "ON")) return context.reply.error(kSyntaxError);
@@ -149,7 +149,7 @@ void client_tracking_command(CommandContext& context) {
     if (options->prefixes.empty()) wanted.prefixes.emplace();
   }
   if (wanted.redirect.client != 0) return start_redirected(context, std::move(wanted));
-  start_tracking(context.engine, client.id, std::move(wanted),
+  start_tracking(engine_of(context), client.id, std::move(wanted),
                  std::make_shared<Finish>(context.defer()));
 }
 

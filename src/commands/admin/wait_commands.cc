@@ -43,20 +43,20 @@ bool may_wait(const CommandContext& context) {
 }
 
 // Ends when everything that the shard has written so far is synced to disk.
-void sync_shard(ShardEngine& shard, ShardEngine::Continuation<bool> done) {
+void sync_shard(ShardEnv& shard, Continuation<bool> done) {
   shard.scheduler().when_synced([done = std::move(done)]() mutable { done(true); });
 }
 
 // Every node syncs, so there is no need to know which nodes store the client's writes.
-runtime::Async<void> sync_all(ShardEngine& engine, const Request& request, unsigned copies,
+runtime::Async<void> sync_all(ShardEnv& env, const Request& request, unsigned copies,
                               Finish finish) {
   constexpr uint64_t kSyncUs = 5'000'000;
   // The copies are those of healthy nodes, so only such a node can fail to sync one.
-  const cluster::ClusterView& view = engine.cluster().view();
+  const cluster::ClusterView& view = env.cluster().view();
   auto unsynced =
       static_cast<int64_t>(view.healthy_members() - (view.is_healthy(view.self_id()) ? 1 : 0));
-  const NodeCalls calls = run_on_other_nodes(engine, request, kSyncUs);
-  co_await ask_shards<bool>(engine, sync_shard);
+  const NodeCalls calls = run_on_other_nodes(env, request, kSyncUs);
+  co_await ask_shards<bool>(env, sync_shard);
   const NodeResponses others = co_await calls.all();
   unsynced -=
       std::ranges::count_if(others, [](const auto& other) { return other.body.has_value(); });
@@ -85,26 +85,26 @@ void wait_command(CommandContext& context) {
   const auto timeout_ms = milliseconds_argument(context, 2);
   if (!timeout_ms) return;
   if (!may_wait(context)) {
-    return context.reply.integer(WaitRequest::healthy_replicas(context.engine));
+    return context.reply.integer(WaitRequest::healthy_replicas(engine_of(context)));
   }
-  if (!context.engine.clustered() && *wanted <= 0) return context.reply.integer(0);
-  WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms,
-                     reply_with_count(context));
+  if (!context.env.clustered() && *wanted <= 0) return context.reply.integer(0);
+  WaitRequest::start(context.env, engine_of(context).sessions(), *context.client, *wanted,
+                     *timeout_ms, reply_with_count(context));
 }
 
 void dyn_wait_command(CommandContext& context) {
   const auto wanted = integer_argument(context, 1);
   const auto timeout_ms = wanted ? milliseconds_argument(context, 2) : std::nullopt;
   if (!timeout_ms) return;
-  ShardRegions* const regions = context.engine.regions();
+  ShardRegions* const regions = engine_of(context).regions();
   if (!may_wait(context) || regions == nullptr) return context.reply.integer(0);
   regions->wait(*context.client, *wanted, *timeout_ms, reply_with_count(context));
 }
 
 void waitaof_command(CommandContext& context) {
   if (context.slots != nullptr) {  // The request comes from another node.
-    return reply_from_shards<bool>(context, sync_shard,
-                                   [](ReplyWriter& reply, const auto&) { reply.integer(1); });
+    return reply_from_shards<bool, ShardEngine>(
+        context, sync_shard, [](ReplyWriter& reply, const auto&) { reply.integer(1); });
   }
   const auto here = integer_argument(context, 1);
   if (!here) return;
@@ -117,7 +117,7 @@ void waitaof_command(CommandContext& context) {
   }
   const auto timeout_ms = milliseconds_argument(context, 3);
   if (!timeout_ms) return;
-  const bool is_persistent = context.engine.store().shape().is_persistent;
+  const bool is_persistent = context.env.store().shape().is_persistent;
   if (!is_persistent && (*here != 0 || *wanted != 0)) {
     return context.reply.error("ERR WAITAOF needs a disk, and this node has 'persistence no'");
   }
@@ -129,13 +129,14 @@ void waitaof_command(CommandContext& context) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  auto ended = [&engine = context.engine, copies,
+  auto ended = [&engine = engine_of(context), copies,
                 finish = context.defer()](std::optional<unsigned> replicas) mutable {
     if (!replicas) return finish([](ReplyWriter& reply) { reply.error(kUnblocked); });
     engine.coroutines().start(sync_all(engine, copies->request(0), *replicas, std::move(finish)));
   };
-  if (!context.engine.clustered() && *wanted == 0) return ended(0);
-  WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms, std::move(ended));
+  if (!context.env.clustered() && *wanted == 0) return ended(0);
+  WaitRequest::start(context.env, engine_of(context).sessions(), *context.client, *wanted,
+                     *timeout_ms, std::move(ended));
 }
 
 // ---- the table's entries

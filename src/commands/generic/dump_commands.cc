@@ -76,11 +76,10 @@ std::expected<size_t, std::string_view> check_value(CommandContext& context,
                                                     const OpenPayload& payload) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  const TypeOps* const type =
-      type_with_encoding(context.engine.commands().types(), encoding, input);
+  const TypeOps* const type = type_with_encoding(context.env.commands().types(), encoding, input);
   if (type == nullptr) return std::unexpected(kBadDataFormat);
-  ValueCheck check(context.engine.commands().types(),
-                   static_cast<uint64_t>(context.engine.settings().bulk_bytes_max),
+  ValueCheck check(context.env.commands().types(),
+                   static_cast<uint64_t>(context.env.settings().bulk_bytes_max),
                    ValueCheck::Duplicates::refused);
   if (input.ok()) read_value(input, encoding, check);
   if (!input.ok() || check.is_empty() || !check.refusal().empty())
@@ -91,7 +90,7 @@ std::expected<size_t, std::string_view> check_value(CommandContext& context,
 }
 
 void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions& options) {
-  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
+  const storage::EvictionSettings& eviction = context.env.store().core().eviction(context.db);
   const uint64_t now_ms = context.now_ms();
   if (eviction.uses_lfu() && options.frequency) {
     // The high bits hold the minute, and the low byte the counter.
@@ -112,8 +111,7 @@ void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expi
               const RestoreOptions& options) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  const TypeOps* const type =
-      type_with_encoding(context.engine.commands().types(), encoding, input);
+  const TypeOps* const type = type_with_encoding(context.env.commands().types(), encoding, input);
   if (type == nullptr) return;  // check_value() has refused it.
   const KeyRef key =
       read_into_key(type->rdb, input, encoding, context.space, context.keys[0], expiry_ms);
@@ -166,7 +164,7 @@ void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding
   }
   const TypeOps& type = type_ops_of(context, key);
   const storage::Collection& elements = context.space.elements(key);
-  const auto cut = storage::measure(elements.tree(), range, 2 * piece_bytes(context.engine)).cut;
+  const auto cut = storage::measure(elements.tree(), range, 2 * piece_bytes(context.env)).cut;
   range.until = cut.value_or("");
   RdbPiece piece(context.space, type);
   storage::visit_range(elements.tree(), range, [&](const storage::ElementView& element) {
@@ -199,7 +197,7 @@ void dyn_dump_command(CommandContext& context) {
                                     : type.rdb.encoding(context.space, key);
   const RdbEncoding encoding = options->early ? type.rdb.rdb9_encoding : own;
   if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
-  if (encoding != own) context.engine.change_feeds().note_details(context.keys[0]);
+  if (encoding != own) engine_of(context).change_feeds().note_details(context.keys[0]);
   if (in_pieces) {
     return context.reply.integer(
         type.ordered ? static_cast<int64_t>(context.space.version(key) >> 1) : 0);

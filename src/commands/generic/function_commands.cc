@@ -180,7 +180,7 @@ void write_busy_script(ReplyWriter& reply, const std::optional<BusyScript>& runn
 // A cluster client sends a change of the libraries to each master, but the first has already
 // passed it on to the others. They must not fail because its result is there.
 bool may_be_repeated(const CommandContext& context) {
-  return context.engine.clustered() && context.engine.settings().redirects;
+  return context.env.clustered() && context.env.settings().redirects;
 }
 
 bool is_loaded(ShardEngine& engine, std::string_view code) {
@@ -198,11 +198,11 @@ void function_load_command(CommandContext& context) {
     replace = Replace::yes;
   }
   const std::string code(context.args.back());
-  if (may_be_repeated(context) && is_loaded(context.engine, code)) replace = Replace::yes;
-  const auto library = context.engine.functions().load(code, replace);
+  if (may_be_repeated(context) && is_loaded(engine_of(context), code)) replace = Replace::yes;
+  const auto library = engine_of(context).functions().load(code, replace);
   if (!library) return context.reply.error(library.error().message);
   const std::string& name = (*library)->name;
-  if (const auto taken = context.engine.functions().conflicting_function(**library, {name})) {
+  if (const auto taken = engine_of(context).functions().conflicting_function(**library, {name})) {
     return context.reply.error("ERR Function " + *taken + " already exists");
   }
   change_libraries(context, {{name, code}},
@@ -211,9 +211,9 @@ void function_load_command(CommandContext& context) {
 
 void function_delete_command(CommandContext& context) {
   const std::string name(context.args[2]);
-  if (!context.engine.functions().all().contains(name)) {
+  if (!engine_of(context).functions().all().contains(name)) {
     const bool is_repeated =
-        may_be_repeated(context) && context.engine.functions().was_deleted(name);
+        may_be_repeated(context) && engine_of(context).functions().was_deleted(name);
     if (is_repeated) return context.reply.ok();
     return context.reply.error(kNoLibrary);
   }
@@ -246,7 +246,7 @@ void function_list_command(CommandContext& context) {
     }
   }
   LoadedLibraries libraries;
-  for (const auto& [name, library] : context.engine.functions().all()) {
+  for (const auto& [name, library] : engine_of(context).functions().all()) {
     if (!pattern || glob_match(*pattern, name, true)) libraries.push_back(library);
   }
   context.reply.array(libraries.size());
@@ -254,10 +254,11 @@ void function_list_command(CommandContext& context) {
 }
 
 void function_stats_command(CommandContext& context) {
-  reply_from_shards<std::optional<BusyScript>>(
+  reply_from_shards<std::optional<BusyScript>, ShardEngine>(
       context, busy_script_of,
-      [libraries = context.engine.functions().all().size(),
-       functions = context.engine.functions().functions()](ReplyWriter& reply, const auto& shards) {
+      [libraries = engine_of(context).functions().all().size(),
+       functions = engine_of(context).functions().functions()](ReplyWriter& reply,
+                                                               const auto& shards) {
         const auto found = std::ranges::find_if(shards, &std::optional<BusyScript>::has_value);
         const auto running = found == shards.end() ? std::nullopt : *found;
         if (running && !running->is_function) return reply.error(busy_text("SCRIPT KILL"));
@@ -275,20 +276,21 @@ void function_stats_command(CommandContext& context) {
 }
 
 void function_dump_command(CommandContext& context) {
-  context.reply.bulk(seal_payload(context.engine.functions().encode()));
+  context.reply.bulk(seal_payload(engine_of(context).functions().encode()));
 }
 
 void function_restore_command(CommandContext& context) {
   if (context.args.size() > 4) return reply_wrong_subcommand(context, "FUNCTION");
   const auto policy = restore_policy(context);
   if (!policy) return;
-  const auto libraries = load_payload(context.engine, context.args[2]);
+  const auto libraries = load_payload(engine_of(context), context.args[2]);
   if (!libraries) return context.reply.error(libraries.error().message);
   const auto is_there = [&](const auto& library) {
-    return is_loaded(context.engine, library->code);
+    return is_loaded(engine_of(context), library->code);
   };
   const bool is_repeated = may_be_repeated(context) && std::ranges::all_of(*libraries, is_there);
-  const auto problem = is_repeated ? std::nullopt : collision(context.engine, *libraries, *policy);
+  const auto problem =
+      is_repeated ? std::nullopt : collision(engine_of(context), *libraries, *policy);
   if (problem) return context.reply.error(*problem);
   LibraryChanges changes;
   for (const auto& library : *libraries) changes[library->name] = library->code;

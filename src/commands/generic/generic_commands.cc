@@ -6,7 +6,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/time_series/renaming.h"
@@ -112,7 +112,7 @@ bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, So
     return true;
   }
   const bool all = context.give_part(from, to) == CommandContext::Part::last;
-  if (context.is_continuation()) context.engine.key_events().discard();
+  if (context.is_continuation()) context.events.discard();
   if (all && removes) {
     const bool moves = context.spec.second_database != nullptr;
     context.then({"dyn.remove", std::string(context.args[1]), moves ? "move_from" : "rename_from"});
@@ -161,7 +161,7 @@ void copy_command(CommandContext& context) {
     } else if (same_name(args[at], "DB") && at + 1 < args.size()) {
       const auto db = integer_argument(context, ++at);
       if (!db) return;
-      if (*db < 0 || *db >= static_cast<int64_t>(context.engine.settings().databases)) {
+      if (*db < 0 || *db >= static_cast<int64_t>(context.env.settings().databases)) {
         return context.reply.error("ERR DB index is out of range");
       }
     } else {
@@ -181,7 +181,7 @@ void copy_command(CommandContext& context) {
 void move_command(CommandContext& context) {
   const auto db = integer_argument(context, 2);
   if (!db) return;
-  if (*db < 0 || *db >= static_cast<int64_t>(context.engine.settings().databases)) {
+  if (*db < 0 || *db >= static_cast<int64_t>(context.env.settings().databases)) {
     return context.reply.error("ERR DB index is out of range");
   }
   if (context.keys[0].db == context.keys[1].db) {

@@ -68,11 +68,11 @@ struct Matches {
   }
 };
 
-void match_keys(ShardEngine& engine, const Scope& scope, const std::string& pattern,
-                ShardEngine::Continuation<Matches> finish) {
+void match_keys(ShardEnv& env, const Scope& scope, const std::string& pattern,
+                Continuation<Matches> finish) {
   auto matches = std::make_shared<Matches>();
   KeyWalk::start(
-      engine, {.db = scope.db, .slots = scope.slots},
+      env, {.db = scope.db, .slots = scope.slots},
       [matches, pattern, all = pattern == "*"](Position, std::string_view name,
                                                storage::ElementType) {
         if (all || glob_match(pattern, name)) matches->add(name);
@@ -104,21 +104,21 @@ struct Pick {
 
 // Walks `steps` keys from a position and picks the last one. If it finds none, because they have
 // expired, it picks the first key of the shard.
-void pick_by_walk(ShardEngine& engine, const Scope& scope, Position from, uint64_t steps,
-                  ShardEngine::Continuation<Pick> finish) {
+void pick_by_walk(ShardEnv& env, const Scope& scope, Position from, uint64_t steps,
+                  Continuation<Pick> finish) {
   auto pick = std::make_shared<Pick>();
-  pick->keys = count_keys(engine.store(), scope.db, scope.slots).keys;
+  pick->keys = count_keys(env.store(), scope.db, scope.slots).keys;
   KeyWalk::start(
-      engine, {.db = scope.db, .from = from, .keys_max = steps, .slots = scope.slots},
+      env, {.db = scope.db, .from = from, .keys_max = steps, .slots = scope.slots},
       [pick, left = steps](Position, std::string_view name, storage::ElementType) mutable {
         if (left == 0) return;
         --left;
         pick->name = std::string(name);
       },
-      [&engine, scope, from, pick,
+      [&env, scope, from, pick,
        finish = std::move(finish)](const runtime::Result<Position>& reached) mutable {
         if (reached && !pick->name && from != 0) {
-          return pick_by_walk(engine, scope, 0, 1, std::move(finish));
+          return pick_by_walk(env, scope, 0, 1, std::move(finish));
         }
         if (!reached) pick->status = std::unexpected(reached.error());
         finish(std::move(*pick));
@@ -127,11 +127,10 @@ void pick_by_walk(ShardEngine& engine, const Scope& scope, Position from, uint64
 
 // Picks a slot with a probability proportional to its number of keys. Within it, it picks the key
 // by rank or, in a large slot, by hash.
-void pick_anywhere(ShardEngine& engine, const Scope& scope, uint64_t keys,
-                   ShardEngine::Continuation<Pick> finish) {
-  storage::ShardStore& store = engine.store();
+void pick_anywhere(ShardEnv& env, const Scope& scope, uint64_t keys, Continuation<Pick> finish) {
+  storage::ShardStore& store = env.store();
   const auto& shape = store.shape();
-  runtime::Random& random = engine.random();
+  runtime::Random& random = env.random();
   uint64_t rank = random.below(keys);
   for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     if (scope.slots != nullptr && !scope.slots->contains(slot)) continue;
@@ -141,29 +140,29 @@ void pick_anywhere(ShardEngine& engine, const Scope& scope, uint64_t keys,
       continue;
     }
     if (live <= kSmallSlotKeys) {
-      return pick_by_walk(engine, scope, slot_begin(slot), rank + 1, std::move(finish));
+      return pick_by_walk(env, scope, slot_begin(slot), rank + 1, std::move(finish));
     }
     const Position from = position_of(slot, random.next());
-    return pick_by_walk(engine, scope, from, 1 + random.below(kLargeSlotSteps), std::move(finish));
+    return pick_by_walk(env, scope, from, 1 + random.below(kLargeSlotSteps), std::move(finish));
   }
   finish({});
 }
 
-void pick_key(ShardEngine& engine, const Scope& scope, ShardEngine::Continuation<Pick> finish) {
+void pick_key(ShardEnv& env, const Scope& scope, Continuation<Pick> finish) {
   constexpr unsigned kTries = 100;
-  storage::ShardStore& store = engine.store();
+  storage::ShardStore& store = env.store();
   const uint64_t keys = count_keys(store, scope.db, scope.slots).keys;
   if (keys == 0) return finish({});
   if (store.cold_rows() != 0 || scope.slots != nullptr) {
-    return pick_anywhere(engine, scope, keys, std::move(finish));
+    return pick_anywhere(env, scope, keys, std::move(finish));
   }
   for (unsigned i = 0; i < kTries; ++i) {
     object::Key key;
-    const storage::Entry* entry = store.table().sample(scope.db, engine.random().next(), &key);
+    const storage::Entry* entry = store.table().sample(scope.db, env.random().next(), &key);
     if (entry == nullptr || !entry->live_at(store.now_ms()) || is_own_key(entry->key())) continue;
     return finish({keys, std::string(entry->key()), {}});
   }
-  pick_by_walk(engine, scope, 0, 1, std::move(finish));
+  pick_by_walk(env, scope, 0, 1, std::move(finish));
 }
 
 // Chooses among the shards' picks, weighted by their numbers of keys. A response to another node
@@ -198,54 +197,52 @@ bool parse_flush(CommandContext& context) {
 }
 
 // Returns the error with which the shard refuses a flush, or an empty text.
-std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
-  const std::string& refusal = engine.store().write_refusal();
+std::string flush_refusal(ShardEnv& env, const object::SlotSet* slots) {
+  const std::string& refusal = env.store().write_refusal();
   if (slots == nullptr) return refusal.empty() ? std::string() : misconf_text(refusal);
-  const runtime::Status may = engine.shard_cluster()->admission().may_change(*slots);
+  const runtime::Status may = env.shard_cluster()->admission().may_change(*slots);
   return may ? std::string() : error_text(may.error());
 }
 
 // Flushes a shard. `done` is called when the reply may be sent, with whether the flush was
 // committed.
-void flush_shard(ShardEngine& engine, const Databases& databases, const object::SlotSet* slots,
-                 ShardEngine::Continuation<bool> done) {
-  const uint64_t begin = engine.store().journal().end_position();
-  for (const uint16_t db : databases) engine.store().flusher().flush(db, slots);
-  const uint64_t end = engine.store().journal().end_position();
-  engine.key_waits().wake_all();
-  if (engine.key_waits().ready()) engine.loop().post([&engine] { engine.key_waits().serve(); });
-  engine.scheduler().after_turn(
-      engine.loop(), [&engine, begin, end, done = std::move(done)]() mutable {
-        const auto* const cluster = engine.shard_cluster();
-        done(cluster == nullptr || !cluster->replicator().write_quorum().timed_out(begin, end));
-      });
+void flush_shard(DispatchEnv& env, const Databases& databases, const object::SlotSet* slots,
+                 Continuation<bool> done) {
+  const uint64_t begin = env.store().journal().end_position();
+  for (const uint16_t db : databases) env.store().flusher().flush(db, slots);
+  const uint64_t end = env.store().journal().end_position();
+  env.key_waits().wake_all();
+  if (env.key_waits().ready()) env.loop().post([&env] { env.key_waits().serve(); });
+  env.scheduler().after_turn(env.loop(), [&env, begin, end, done = std::move(done)]() mutable {
+    const auto* const cluster = env.shard_cluster();
+    done(cluster == nullptr || !cluster->replicator().write_quorum().timed_out(begin, end));
+  });
 }
 
 // As in Redis, a flush of database 0 also drops the search indexes.
-void drop_indexes(ShardEngine& engine, const Databases& databases, std::function<void()> done) {
-  if (engine.cluster().view().search_indexes()->empty() ||
-      !std::ranges::contains(databases, engine.databases().stored(0))) {
+void drop_indexes(ShardEnv& env, const Databases& databases, std::function<void()> done) {
+  if (env.cluster().view().search_indexes()->empty() ||
+      !std::ranges::contains(databases, env.databases().stored(0))) {
     return done();
   }
   const auto delete_all = [](cluster::SharedTexts texts) {
     for (auto& [name, text] : texts) text.clear();
     return texts;
   };
-  change_texts_here(engine, cluster::TextKind::search_index, delete_all,
+  change_texts_here(env, cluster::TextKind::search_index, delete_all,
                     [done = std::move(done)](const auto&) { done(); });
 }
 
 // The second phase of a flush, after every shard has confirmed that it accepts writes.
-void flush_every_shard(ShardEngine& engine, Databases databases, const object::SlotSet* slots,
+void flush_every_shard(DispatchEnv& env, Databases databases, const object::SlotSet* slots,
                        std::shared_ptr<Finish> finish) {
-  engine.on_every_shard_async<bool>(
-      [databases = std::move(databases), slots](ShardEngine& each,
-                                                ShardEngine::Continuation<bool> done) {
+  env.on_every_shard_async<bool>(
+      [databases = std::move(databases), slots](DispatchEnv& each, Continuation<bool> done) {
         flush_shard(each, databases, slots, std::move(done));
       },
-      [&engine, whole = slots == nullptr,
+      [&env, whole = slots == nullptr,
        finish = std::move(finish)](const std::vector<bool>& copied) {
-        if (whole) engine.tracking_feed().flushed();
+        if (whole) env.tracking_feed().flushed();
         (*finish)([&](ReplyWriter& reply) {
           if (!std::ranges::contains(copied, false)) return reply.ok();
           reply.error("UNCERTAIN the flush did not reach its quorum and may take effect");
@@ -261,23 +258,24 @@ runtime::Async<void> flush_in_transaction(std::shared_ptr<TransactionCoordinator
 
 // Flushes all shards or none. They are all checked first, because a flush cannot be undone.
 void flush(CommandContext& context, Databases databases) {
-  if (context.slots == nullptr) log_flush(context.engine, context.spec, context.db, context.client);
+  if (context.slots == nullptr)
+    log_flush(engine_of(context), context.spec, context.db, context.client);
   const auto transaction = context.transaction != nullptr ? *context.transaction : nullptr;
   if (context.slots == nullptr && transaction != nullptr && transaction->commits_once()) {
-    return context.engine.coroutines().start(
+    return context.env.coroutines().start(
         flush_in_transaction(transaction, std::move(databases), context.defer()));
   }
-  context.engine.on_every_shard<std::string>(
-      [slots = context.slots](ShardEngine& engine) { return flush_refusal(engine, slots); },
-      [&engine = context.engine, databases = std::move(databases), slots = context.slots,
+  engine_of(context).on_every_shard<std::string>(
+      [slots = context.slots](DispatchEnv& env) { return flush_refusal(env, slots); },
+      [&env = engine_of(context), databases = std::move(databases), slots = context.slots,
        finish =
            std::make_shared<Finish>(context.defer())](const std::vector<std::string>& refusals) {
         for (const std::string& refusal : refusals) {
           if (refusal.empty()) continue;
           return (*finish)([&](ReplyWriter& reply) { reply.error(refusal); });
         }
-        drop_indexes(engine, databases, [&engine, databases, slots, finish] {
-          flush_every_shard(engine, databases, slots, finish);
+        drop_indexes(env, databases, [&env, databases, slots, finish] {
+          flush_every_shard(env, databases, slots, finish);
         });
       });
 }
@@ -285,8 +283,8 @@ void flush(CommandContext& context, Databases databases) {
 void dbsize_command(CommandContext& context) {
   reply_from_shards<uint64_t>(
       context,
-      [db = context.db, slots = context.slots](ShardEngine& engine) {
-        return count_keys(engine.store(), db, slots).keys;
+      [db = context.db, slots = context.slots](ShardEnv& env) {
+        return count_keys(env.store(), db, slots).keys;
       },
       [](ReplyWriter& reply, const std::vector<uint64_t>& keys) {
         const uint64_t all = std::accumulate(keys.begin(), keys.end(), uint64_t{0});
@@ -298,8 +296,8 @@ void keys_command(CommandContext& context) {
   reply_from_shards<Matches>(
       context,
       [scope = Scope{context.db, context.slots}, pattern = std::string(context.args[1])](
-          ShardEngine& engine, ShardEngine::Continuation<Matches> finish) {
-        match_keys(engine, scope, pattern, std::move(finish));
+          ShardEnv& env, Continuation<Matches> finish) {
+        match_keys(env, scope, pattern, std::move(finish));
       },
       [](ReplyWriter& reply, const std::vector<Matches>& shards) { reply_keys(reply, shards); });
 }
@@ -307,11 +305,10 @@ void keys_command(CommandContext& context) {
 void randomkey_command(CommandContext& context) {
   reply_from_shards<Pick>(
       context,
-      [scope = Scope{context.db, context.slots}](ShardEngine& engine,
-                                                 ShardEngine::Continuation<Pick> finish) {
-        pick_key(engine, scope, std::move(finish));
+      [scope = Scope{context.db, context.slots}](ShardEnv& env, Continuation<Pick> finish) {
+        pick_key(env, scope, std::move(finish));
       },
-      [&random = context.engine.random(), part = context.slots != nullptr](
+      [&random = context.env.random(), part = context.slots != nullptr](
           ReplyWriter& reply, const std::vector<Pick>& picks) {
         reply_random_key(reply, picks, part, random);
       });
@@ -324,13 +321,13 @@ void flushdb_command(CommandContext& context) {
 // The map is saved at once, but its transaction commits later. So the journal first gets the old
 // map, which a start restores unless the transaction is done. What came before must not be lost
 // either, because the swap publishes it.
-void when_swap_can_be_undone(ShardEngine& engine, std::function<void()> then) {
-  storage::ChangeLog& log = engine.store().log();
+void when_swap_can_be_undone(ShardEnv& env, std::function<void()> then) {
+  storage::ChangeLog& log = env.store().log();
   if (!log.in_part() || !log.may_write(cluster::kTransactionFormat)) return then();
-  engine.store().commit_records().append(storage::CommitState::swap,
-                                         engine.databases().setting({}).value);
-  engine.on_every_shard_async<bool>(
-      [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
+  env.store().commit_records().append(storage::CommitState::swap,
+                                      env.databases().setting({}).value);
+  env.on_every_shard_async<bool>(
+      [](ShardEnv& each, Continuation<bool> done) {
         each.scheduler().when_synced([done = std::move(done)]() mutable { done(true); });
       },
       [then = std::move(then)](const auto&) { then(); });
@@ -338,15 +335,15 @@ void when_swap_can_be_undone(ShardEngine& engine, std::function<void()> then) {
 
 void swapdb_command(CommandContext& context) {
   // A cluster still accepts SWAPDB from a load or from its master, which need not be a cluster.
-  if (!context.engine.availability().loading() && !context.engine.role().is_replica()) {
-    if (context.engine.is_cluster() || context.engine.clustered()) {
+  if (!context.env.availability().loading() && !context.env.role().is_replica()) {
+    if (context.env.is_cluster() || context.env.clustered()) {
       return context.reply.error("ERR SWAPDB is not allowed in cluster mode");
     }
-    if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
+    if (context.env.is_region()) return context.reply.error(kNotWhileLinked);
   }
   std::array<uint16_t, 2> shown{};
   bool in_range = true;
-  const auto databases = static_cast<int64_t>(context.engine.settings().databases);
+  const auto databases = static_cast<int64_t>(context.env.settings().databases);
   for (size_t i = 0; i < shown.size(); ++i) {
     const auto index = object::parse_integer(context.args[i + 1]);
     if (!index || std::abs(*index) > std::numeric_limits<int32_t>::max()) {
@@ -363,17 +360,17 @@ void swapdb_command(CommandContext& context) {
     map.swap(shown[0], shown[1]);
     return std::vector{map.setting(members)};
   };
-  when_swap_can_be_undone(context.engine, [&engine = context.engine, swap,
-                                           finish = std::make_shared<Finish>(context.defer())] {
-    change_settings(engine, swap, [finish](const auto& status) {
-      (*finish)([&](ReplyWriter& reply) { reply_status(reply, status); });
-    });
-  });
+  when_swap_can_be_undone(
+      context.env, [&env = context.env, swap, finish = std::make_shared<Finish>(context.defer())] {
+        change_settings(env, swap, [finish](const auto& status) {
+          (*finish)([&](ReplyWriter& reply) { reply_status(reply, status); });
+        });
+      });
 }
 
 void flushall_command(CommandContext& context) {
   if (!parse_flush(context)) return;
-  Databases all(context.engine.store().shape().databases);
+  Databases all(context.env.store().shape().databases);
   std::iota(all.begin(), all.end(), uint16_t{0});
   flush(context, std::move(all));
 }

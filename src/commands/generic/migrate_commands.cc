@@ -43,7 +43,7 @@ class KeyMigration {
  public:
   KeyMigration(CommandContext& context, const MigrateOptions& options,
                std::unique_ptr<MigrateTarget> target)
-      : engine_(context.engine),
+      : engine_(engine_of(context)),
         client_id_(context.client->id),
         copy_(options.copy),
         replace_(options.replace),
@@ -204,7 +204,7 @@ void migrate_command(CommandContext& context) {
   const auto timeout_ms = integer_argument(context, kMigrateTimeoutAt);
   if (!timeout_ms || !integer_argument(context, kMigrateDbAt)) return;
   if (options.keys == 0) return context.reply.simple("NOKEY");
-  runtime::Connector* const connector = context.engine.services().connector;
+  runtime::Connector* const connector = engine_of(context).services().connector;
   // Only a session calls the handler without keys (command_flag::kMigrates).
   if (!context.keys.empty() || context.client == nullptr || context.client->is_internal ||
       connector == nullptr) {
@@ -214,12 +214,12 @@ void migrate_command(CommandContext& context) {
   const int64_t timeout_us =
       1000 * (*timeout_ms > 0 ? std::min(*timeout_ms, kLongestMs) : kDefaultMs);
   const int64_t port = object::parse_integer(context.args[2]).value_or(0);
-  auto target = std::make_unique<MigrateTarget>(context.engine.loop(), *connector, context.args[1],
+  auto target = std::make_unique<MigrateTarget>(context.env.loop(), *connector, context.args[1],
                                                 static_cast<uint16_t>(port),
                                                 static_cast<uint64_t>(timeout_us));
   if (port < 1 || port > UINT16_MAX) target->fail();
   auto migration = std::make_unique<KeyMigration>(context, options, std::move(target));
-  context.engine.coroutines().start(reply_to_migration(std::move(migration), context.defer()));
+  context.env.coroutines().start(reply_to_migration(std::move(migration), context.defer()));
 }
 
 // ---- the table's entries

@@ -9,7 +9,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/memory/store_compression.h"
@@ -46,7 +46,7 @@ void object_encoding_command(CommandContext& context) {
 void object_freq_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
+  const storage::EvictionSettings& eviction = context.env.store().core().eviction(context.db);
   if (!eviction.uses_lfu()) {
     return context.reply.error(
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
@@ -59,7 +59,7 @@ void object_freq_command(CommandContext& context) {
 void object_idletime_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
+  const storage::EvictionSettings& eviction = context.env.store().core().eviction(context.db);
   if (eviction.uses_lfu()) {
     return context.reply.error(
         "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "
@@ -89,7 +89,7 @@ void memory_usage_command(CommandContext& context) {
   if (!key) return;
   constexpr size_t kCellBytes = sizeof(storage::Cell);
   const size_t bytes =
-      kCellBytes + storage::StoreCompression(context.engine.store()).reported_bytes(*key->entry);
+      kCellBytes + storage::StoreCompression(context.env.store()).reported_bytes(*key->entry);
   context.reply.integer(static_cast<int64_t>(bytes));
 }
 

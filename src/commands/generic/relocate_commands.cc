@@ -15,7 +15,7 @@
 #include <string_view>
 
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
@@ -94,7 +94,7 @@ void write_relocated_part(coordinator::KeySpace& space, coordinator::KeyRef& key
 // A transaction of an earlier change could undo what the present one has moved.
 void dyn_relocate_command(CommandContext& context) {
   const std::string_view change = context.args[2], step = context.args[3], value = context.args[4];
-  if (change != std::to_string(context.engine.placement().state().change)) {
+  if (change != std::to_string(context.env.placement().state().change)) {
     return context.reply.error(error_text(keys_are_moving().error()));
   }
   coordinator::KeyRef key = context.space.open(context.keys[0], coordinator::KeySpace::Touch::no);

@@ -87,15 +87,14 @@ bool parse_options(CommandContext& context, ScanRequest& request) {
   return true;
 }
 
-void scan_shard(ShardEngine& engine, const ScanRequest& request,
-                ShardEngine::Continuation<ShardScan> finish) {
+void scan_shard(ShardEnv& env, const ScanRequest& request, Continuation<ShardScan> finish) {
   auto scan = std::make_shared<ShardScan>();
   const uint64_t places = std::min(request.count, UINT64_MAX / kPlacesPerKey) * kPlacesPerKey;
   KeyWalk::start(
-      engine,
+      env,
       {request.db, request.from, request.count, places, request.slots,
-       request.only_unmoved && engine.clustered()},
-      [&placement = engine.placement(), scan, request, types = engine.commands().types()](
+       request.only_unmoved && env.clustered()},
+      [&placement = env.placement(), scan, request, types = env.commands().types()](
           Position position, std::string_view name, storage::ElementType type) {
         scan->met.push_back(position);
         if (request.only_unmoved && placement.new_copy(name).slot == slot_of(position)) return;
@@ -156,11 +155,11 @@ void scan_command(CommandContext& context) {
   if (!cursor) return context.reply.error("ERR invalid cursor");
   if (!parse_options(context, request)) return;
   request.db = context.db;
-  const uint64_t hash_seed = context.engine.hash_seed();
+  const uint64_t hash_seed = context.env.hash_seed();
   request.from = begin_of(*cursor, hash_seed);
   request.slots = context.slots;
   request.only_unmoved = context.spec.code == CommandCode::dyn_unmoved;
-  const KeyPlacement& placement = context.engine.placement();
+  const KeyPlacement& placement = context.env.placement();
   if (context.slots == nullptr) request.pass = ScanPass(placement, context.request(), *cursor);
   // Otherwise the keys are not stored by the slots of their names.
   if (request.slot && request.db == 0 && !placement.has_rules()) {
@@ -171,8 +170,8 @@ void scan_command(CommandContext& context) {
   }
   reply_from_shards<ShardScan>(
       context,
-      [request](ShardEngine& engine, ShardEngine::Continuation<ShardScan> finish) {
-        scan_shard(engine, request, std::move(finish));
+      [request](ShardEnv& env, Continuation<ShardScan> finish) {
+        scan_shard(env, request, std::move(finish));
       },
       [request, hash_seed](ReplyWriter& reply, std::vector<ShardScan>& shards) {
         reply_scan(reply, request, hash_seed, std::move(shards));
@@ -194,16 +193,17 @@ void dyn_unlink_command(CommandContext& context) {
   }
   // A mistyped name must not look like a successful invalidation.
   const auto is_named = [&](const TypeOps* type) { return same_name(args[4], type->name); };
-  if (has_type && std::ranges::none_of(context.engine.commands().types(), is_named)) {
+  if (has_type && std::ranges::none_of(context.env.commands().types(), is_named)) {
     return context.reply.error("ERR unknown type name");
   }
   KeyListing listing{.request = {"CLUSTERSCAN", "0", "COUNT", "1000"},
                      .read_header = read_scan_header,
-                     .db = context.engine.databases().shown(context.db),
+                     .db = context.env.databases().shown(context.db),
                      .restricted_as = context.restricted_as,
                      .skips_denied_keys = true};
   listing.request.insert(listing.request.end(), args.begin() + 1, args.end());
-  remove_listed_keys(context.engine, std::move(listing),
+  ShardEngine& engine = engine_of(context);
+  remove_listed_keys(engine, engine.sessions(), engine.users(), std::move(listing),
                      [finish = context.defer()](const auto& removed) mutable {
                        finish([&](ReplyWriter& reply) {
                          if (!removed) return reply.error(removed.error());

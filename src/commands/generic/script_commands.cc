@@ -46,12 +46,19 @@ constexpr std::array<std::string_view, 12> kScriptHelp{
 
 using Keep = ScriptLibrary::Keep;
 
+std::unique_ptr<ScriptRun> make_script_run(ShardEngine& engine, std::shared_ptr<Script> script,
+                                           ScriptRun::Caller caller) {
+  const ScriptRun::Parts parts{engine.scripts(), engine.times(), engine.access(),
+                               engine.key_mover(), engine.spanning_writes()};
+  return std::make_unique<ScriptRun>(engine, parts, std::move(script), caller);
+}
+
 // Records a call of a script and, if necessary, distributes the script to all other shards and
 // nodes. Between nodes, SCRIPT LOAD with no_touch marks the script as evictable.
 void note_script_call(ShardEngine& engine, Script& script) {
   if (!engine.scripts().note_call(script)) return;
   for (unsigned i = 0; i < engine.shards(); ++i) {
-    const ShardHandle shard = engine.engine(i);
+    const ShardHandle shard = engine.handle(i);
     if (shard.is_own()) continue;
     shard.post([text = script.text](ShardEngine& there) {
       there.scripts().learn(text, Keep::until_evicted);
@@ -77,12 +84,12 @@ bool checks_key_count(CommandContext& context, std::string_view error = kNotAnIn
 }
 
 // Runs the script on the shard of this node that owns its first key.
-void run_on_owner(CommandContext& context, ShardHandle owner, const Script& script,
+void run_on_owner(CommandContext& context, ShardHandle<ShardEngine> owner, const Script& script,
                   bool read_only) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  owner.post([&origin = context.engine, copies, name = script.name,
+  owner.post([&origin = engine_of(context), copies, name = script.name,
               is_function = script.is_function, read_only,
               finish = context.defer()](ShardEngine& there) mutable {
     auto ended = [finish = std::move(finish)](std::string_view reply) mutable {
@@ -100,22 +107,21 @@ void run_on_owner(CommandContext& context, ShardHandle owner, const Script& scri
         ended("-" + std::string(is_function ? kNoFunction : kNoSuchScript) + "\r\n");
       });
     }
-    auto run = std::make_unique<ScriptRun>(there, here, ScriptRun::Caller::waits);
+    auto run = make_script_run(there, here, ScriptRun::Caller::waits);
     run->start(copies->request(0), read_only);
     ScriptRun::wait(std::move(run), origin.loop(), std::move(ended));
   });
 }
 
 // Returns the error if the script's flags forbid this call, and otherwise an empty text.
-std::string_view refusal_of(ShardEngine& engine, uint16_t db, const Script& script,
-                            bool read_only) {
+std::string_view refusal_of(ShardEnv& env, uint16_t db, const Script& script, bool read_only) {
   if (!script.flags) return {};
-  if (script.has(script_flag::kNoCluster) && is_in_cluster_mode(engine)) {
+  if (script.has(script_flag::kNoCluster) && is_in_cluster_mode(env)) {
     return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
   }
   if (script.has(script_flag::kNoWrites)) return {};
   if (read_only) return "ERR Can not execute a script with write flag using *_ro command.";
-  if (engine.store().pools().reached_limit(db) != storage::ReachedLimit::none &&
+  if (env.store().pools().reached_limit(db) != storage::ReachedLimit::none &&
       !script.has(script_flag::kAllowOom)) {
     return "OOM allow-oom flag is not set on the script, can not run it when used memory > "
            "'maxmemory'";
@@ -125,16 +131,16 @@ std::string_view refusal_of(ShardEngine& engine, uint16_t db, const Script& scri
 
 void run_script(CommandContext& context, const std::shared_ptr<Script>& script) {
   const bool read_only = context.spec.has(command_flag::kReadonly);
-  const std::string_view refusal = refusal_of(context.engine, context.db, *script, read_only);
+  const std::string_view refusal = refusal_of(engine_of(context), context.db, *script, read_only);
   if (!refusal.empty()) return context.reply.error(refusal);
   const bool may_wait = static_cast<bool>(context.make_deferred);
-  ShardEngine& origin = context.engine;
+  ShardEngine& origin = engine_of(context);
   if (may_wait && !origin.clustered() && !context.keys.empty()) {
-    const ShardHandle owner = origin.engine_of(context.keys[0].slot);
+    const ShardHandle owner = origin.handle_of(context.keys[0].slot);
     if (!owner.is_own()) return run_on_owner(context, owner, *script, read_only);
   }
-  auto run = std::make_unique<ScriptRun>(
-      origin, script, may_wait ? ScriptRun::Caller::waits : ScriptRun::Caller::cannot_wait);
+  auto run = make_script_run(origin, script,
+                             may_wait ? ScriptRun::Caller::waits : ScriptRun::Caller::cannot_wait);
   if (run->start(context.request(), read_only)) return context.reply.raw(run->reply());
   ScriptRun::wait(std::move(run), origin.loop(),
                   [finish = context.defer()](std::string_view reply) mutable {
@@ -146,7 +152,7 @@ void run_script(CommandContext& context, const std::shared_ptr<Script>& script) 
 // its clients may have loaded them through other nodes. The fetched copy is evictable, because the
 // nodes that loaded the script keep it.
 void fetch_and_run_script(CommandContext& context) {
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   // A distributed transaction can wait for the script.
   Speculation* const speculation = engine.runner().speculation();
   if (speculation != nullptr) speculation->abandon();
@@ -177,8 +183,7 @@ void fetch_and_run_script(CommandContext& context) {
             finish([&](ReplyWriter& writer) { writer.error(refusal); });
           });
         }
-        auto run =
-            std::make_unique<ScriptRun>(engine, script, ScriptRun::Caller::waits_without_keys);
+        auto run = make_script_run(engine, script, ScriptRun::Caller::waits_without_keys);
         run->start(copies->request(0), read_only);
         ScriptRun::wait(std::move(run), engine.loop(),
                         [finish = std::move(finish)](auto reply) mutable {
@@ -191,7 +196,7 @@ void fetch_and_run_script(CommandContext& context) {
 // nodes. Then it replies.
 void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> work,
                    std::string reply) {
-  auto here = [&engine = context.engine, work = std::move(work), reply = std::move(reply),
+  auto here = [&engine = engine_of(context), work = std::move(work), reply = std::move(reply),
                finish = std::make_shared<Finish>(context.defer())] {
     engine.on_every_shard<bool>(
         [work](ShardEngine& each) {
@@ -205,27 +210,27 @@ void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> wo
   if (context.slots != nullptr) return here();
   Request request = context.request();
   request.no_touch = false;  // This overrides CLIENT NO-TOUCH; see note_script_call().
-  run_on_other_nodes(context.engine, request).then(std::move(here));
+  run_on_other_nodes(context.env, request).then(std::move(here));
 }
 
 void eval_command(CommandContext& context) {  // and EVAL_RO
   if (!checks_key_count(context)) return;
-  const auto script = context.engine.scripts().add(context.args[1], Keep::until_evicted);
+  const auto script = engine_of(context).scripts().add(context.args[1], Keep::until_evicted);
   if (!script) return context.reply.error(script.error().message);
-  note_script_call(context.engine, **script);
+  note_script_call(engine_of(context), **script);
   run_script(context, *script);
 }
 
 void evalsha_command(CommandContext& context) {  // and EVALSHA_RO
   if (!checks_key_count(context)) return;
-  const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[1]);
+  const std::shared_ptr<Script> script = engine_of(context).scripts().find(context.args[1]);
   if (script == nullptr) return fetch_and_run_script(context);
-  note_script_call(context.engine, *script);
+  note_script_call(engine_of(context), *script);
   run_script(context, script);
 }
 
 void fcall_command(CommandContext& context) {  // and FCALL_RO
-  const std::shared_ptr<Script> function = context.engine.functions().find(context.args[1]);
+  const std::shared_ptr<Script> function = engine_of(context).functions().find(context.args[1]);
   if (function == nullptr) return context.reply.error(kNoFunction);
   if (checks_key_count(context, "ERR Bad number of keys provided")) run_script(context, function);
 }
@@ -241,7 +246,7 @@ void script_debug_command(CommandContext& context) {
 void script_load_command(CommandContext& context) {
   const bool by_node = context.slots != nullptr;
   const Keep keep = by_node && context.no_touch ? Keep::until_evicted : Keep::until_flushed;
-  const auto script = context.engine.scripts().add(context.args[2], keep);
+  const auto script = engine_of(context).scripts().add(context.args[2], keep);
   if (!script) return context.reply.error(script.error().message);
   const std::string& digest = (*script)->name;
   do_everywhere(
@@ -254,7 +259,7 @@ void script_exists_command(CommandContext& context) {
   const Args digests = context.args.subspan(2);
   context.reply.array(digests.size());
   for (const std::string_view digest : digests) {
-    context.reply.integer(context.engine.scripts().find(digest) != nullptr ? 1 : 0);
+    context.reply.integer(engine_of(context).scripts().find(digest) != nullptr ? 1 : 0);
   }
 }
 
@@ -314,7 +319,7 @@ runtime::Async<void> kill_script_after(NodeCalls calls, ShardEngine& engine, boo
 }
 
 void script_kill_command(CommandContext& context) {  // and FUNCTION KILL
-  ShardEngine& engine = context.engine;
+  ShardEngine& engine = engine_of(context);
   const bool functions = context.spec.code == CommandCode::function_kill;
   const bool by_node = context.slots != nullptr;
   NodeCalls calls;
@@ -323,7 +328,7 @@ void script_kill_command(CommandContext& context) {  // and FUNCTION KILL
 }
 
 void script_show_command(CommandContext& context) {
-  const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[2]);
+  const std::shared_ptr<Script> script = engine_of(context).scripts().find(context.args[2]);
   if (script == nullptr) return context.reply.error(kNoSuchScript);
   context.reply.bulk(script->text);
 }

@@ -13,10 +13,9 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/scripts/script_library.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 #include "quorate/types/hash/hash_ref.h"
@@ -88,9 +87,9 @@ class Patterns {
     const bool of_hash = arrow != std::string_view::npos && arrow + 2 < pattern.size();
     const std::string_view end = pattern.substr(star + 1, of_hash ? arrow - star - 1 : arrow);
     const std::string name = std::string(pattern.substr(0, star)) + element + std::string(end);
-    const object::Key key = context_.engine.placement().key(name, context_.db);
-    storage::ShardStore& store = context_.engine.store();
-    const coordinator::SlotLockTable& lock_table = context_.engine.scheduler().lock_table();
+    const object::Key key = context_.env.placement().key(name, context_.db);
+    storage::ShardStore& store = context_.env.store();
+    const coordinator::SlotLockTable& lock_table = context_.env.scheduler().lock_table();
     // Access to the sorted key covers its whole slot, except for keys that are locked individually.
     const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
     const bool here =
@@ -202,7 +201,7 @@ void sort_command(CommandContext& context) {
   const bool list = !key.exists || key.type() == ElementType::list;
   if (!plain && !list && !is_of(context, key, ElementType::sorted_set)) return;
   // Stored results and the results of scripts must not depend on the arbitrary order of a set.
-  const bool by_script = context.client == &context.engine.scripts().client();
+  const bool by_script = context.client != nullptr && context.client->is_script;
   if (plain && (options->stores || by_script) && !options->sorts()) {
     options->by = {};
     options->alphabetic = true;
@@ -214,7 +213,7 @@ void sort_command(CommandContext& context) {
   }
   cut_to_limit(*options, elements);
   // Without GET the reply cannot be larger than the key, so it needs no limit.
-  const size_t bytes_max = options->get.empty() ? kUnlimitedBytes : reply_bytes_max(context.engine);
+  const size_t bytes_max = options->get.empty() ? kUnlimitedBytes : reply_bytes_max(context.env);
   if (options->get.empty()) options->get.emplace_back("#");
   std::vector<Text> values;
   size_t bytes = 0;

@@ -42,8 +42,7 @@ void discard_command(CommandContext& context) {
 void watch_command(CommandContext& context) {
   ClientState& client = *context.client;
   for (const object::Key& key : context.keys) {
-    client.watched.push_back(
-        {key.db, std::string(key.name), WatchVersion::of(context.engine, key)});
+    client.watched.push_back({key.db, std::string(key.name), WatchVersion::of(context.env, key)});
   }
   context.reply.ok();
 }
@@ -57,9 +56,9 @@ void dyn_version_command(CommandContext& context) {
   if (context.args.size() > 2) {
     const auto watched = WatchVersion::parse(context.args[2]);
     if (!watched || context.args.size() > 3) return context.reply.error(kSyntaxError);
-    if (watched->holds(context.engine, context.keys[0])) return context.reply.bulk(context.args[2]);
+    if (watched->holds(context.env, context.keys[0])) return context.reply.bulk(context.args[2]);
   }
-  context.reply.bulk(WatchVersion::of(context.engine, context.keys[0]).text());
+  context.reply.bulk(WatchVersion::of(context.env, context.keys[0]).text());
 }
 
 void dyn_remote_key_command(CommandContext& context) {
@@ -74,27 +73,28 @@ void dyn_remote_key_command(CommandContext& context) {
 // it in pieces, and is as atomic if it commits once.
 bool needs_pieces(CommandContext& context, const ExecPlan& plan) {
   const auto is_large = [&](const Request& command) {
-    return command.spec->transfers_value && !command.keys.empty() && context.engine.clustered() &&
-           transfers_large_value(context.engine, command);
+    return command.spec->transfers_value && !command.keys.empty() && context.env.clustered() &&
+           transfers_large_value(context.env, command);
   };
   if (std::ranges::none_of(plan.commands, is_large)) return false;
-  const cluster::ClusterView& view = context.engine.cluster().view();
+  const cluster::ClusterView& view = context.env.cluster().view();
   return view.has_strict_writes() && view.data_format() >= cluster::kTransactionFormat;
 }
 
 void dyn_exec_command(CommandContext& context) {
   ExecPlan plan;
-  if (!plan.parse(context.request(), context.engine)) return context.reply.error(kSyntaxError);
+  if (!plan.parse(context.request(), engine_of(context))) return context.reply.error(kSyntaxError);
   if (needs_pieces(context, plan)) return context.reply.raw(kLacksLinks);
   for (const ExecPlan::Watched& of : plan.watched) {
-    if (!of.version.holds(context.engine, of.key)) return context.reply.null_array();
+    if (!of.version.holds(engine_of(context), of.key)) return context.reply.null_array();
   }
-  CommandRunner& runner = context.engine.runner();
+  CommandRunner& runner = engine_of(context).runner();
   OutputBuffer& out = context.reply.buffer();
   const size_t begin = out.size();
   context.reply.array(plan.commands.size());
   for (const Request& command : plan.commands) {
-    if (out.size() - begin > reply_bytes_max(context.engine) && is_refusable_read(*command.spec)) {
+    if (out.size() - begin > reply_bytes_max(engine_of(context)) &&
+        is_refusable_read(*command.spec)) {
       context.reply.error(kReplyTooLarge);
     } else {
       runner.run_accepted([&] { runner.run(command, out, context.client, {}); });

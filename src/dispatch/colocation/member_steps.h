@@ -5,6 +5,8 @@
 #include <cstdint>
 
 #include "quorate/dispatch/colocation/rule_changes.h"
+#include "quorate/engine/dispatch_env.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
 
@@ -17,8 +19,8 @@ enum class MemberStep : uint8_t {
 
 class MemberSteps {
  public:
-  MemberSteps(ShardEngine& engine, RuleChanges::Drain drain)
-      : engine_(engine), drain_(std::move(drain)) {}
+  MemberSteps(DispatchEnv& env, Sharded<RuleChanges> all, RuleChanges::Drain drain)
+      : env_(env), all_(all), drain_(std::move(drain)) {}
 
   void serve(cluster::PeerCalls& calls);
   // Returns whether all members have confirmed the step. For MemberStep::sync it is enough that all
@@ -32,7 +34,8 @@ class MemberSteps {
   runtime::Async<bool> seal();
   bool has_settled_old_slots(std::optional<uint64_t>& last_turn) const;
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const Sharded<RuleChanges> all_;
   const RuleChanges::Drain drain_;
 };
 

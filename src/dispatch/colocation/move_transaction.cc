@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/transactions/transaction_driver.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -25,12 +25,13 @@ class MoveTransaction {
  public:
   // If the transaction finds a move record, it moves the keys in that record instead of `names`.
   // REQUIRES: the names outlive it.
-  MoveTransaction(ShardEngine& engine, std::span<const std::string> names, KeyMover::Caller caller)
-      : engine_(engine),
+  MoveTransaction(DispatchEnv& env, const KeyMover::SyncMembers& sync_members,
+                  std::span<const std::string> names, KeyMover::Caller caller)
+      : env_(env),
+        sync_members_(sync_members),
         caller_(caller),
-        change_(std::to_string(engine.placement().state().change)),
-        record_key_(
-            object::Key::in_slot(kMoveRecordSlot, kReplicaOffsetKey, 0, engine.hash_seed())),
+        change_(std::to_string(env.placement().state().change)),
+        record_key_(object::Key::in_slot(kMoveRecordSlot, kReplicaOffsetKey, 0, env.hash_seed())),
         locked_keys_{record_key_} {
     for (const std::string& name : names) locked_keys_.push_back(add_move(name).from);
   }
@@ -58,7 +59,7 @@ class MoveTransaction {
   };
 
   const Move& add_move(std::string_view name) {
-    const KeyPlacement& placement = engine_.placement();
+    const KeyPlacement& placement = env_.placement();
     moves_.push_back({placement.old_copy(name), placement.new_copy(name)});
     return moves_.back();
   }
@@ -69,8 +70,7 @@ class MoveTransaction {
   // all keys take that lock too, so they never see a key twice or not at all.
   Async<Status> lock() {
     const bool takes_script_lock = caller_ == KeyMover::Caller::client;
-    if (!takes_script_lock && !engine_.clustered())
-      co_return Status();  // The script has all slots.
+    if (!takes_script_lock && !env_.clustered()) co_return Status();  // The script has all slots.
     co_return co_await driver_.lock({.keys = locked_keys_, .any_keys = takes_script_lock});
   }
 
@@ -79,10 +79,10 @@ class MoveTransaction {
     const auto outcome = co_await driver_.end(has_work());
     if (status && outcome != TransactionDriver::Outcome::done) status = keys_are_moving();
     if (!status || !has_work()) co_return status;
-    engine_.statistics().relocated_keys += moves_.size();
+    env_.statistics().relocated_keys += moves_.size();
     // The removal of the old copies must be on disk. An old copy that a power cut brought back
     // would replace the new one.
-    const bool is_synced = co_await engine_.rule_changes().sync_members();
+    const bool is_synced = co_await sync_members_();
     if (!is_synced) status = keys_are_moving();
     co_return status;
   }
@@ -145,7 +145,7 @@ class MoveTransaction {
   // The removals commit while the locks are kept. The transaction's final commit would release the
   // script lock before all its changes are applied.
   Async<Status> remove_old_copies() {
-    const bool is_synced = co_await engine_.rule_changes().sync_members();
+    const bool is_synced = co_await sync_members_();
     if (!is_synced) co_return keys_are_moving();
     std::vector<Move> removals = moves_;
     for (Move& move : removals) move = {move.from, move.to, "replace"};
@@ -167,7 +167,7 @@ class MoveTransaction {
     std::vector<Request> commands;
     for (const Move& move : moves) {
       words.push_back({"dyn.relocate", move.from.name, change_, move.step, move.value});
-      commands.push_back({.spec = engine_.commands().find(words.back()),
+      commands.push_back({.spec = env_.commands().find(words.back()),
                           .args = words.back(),
                           .keys = {&(move.*copy), 1},
                           .by_internal_client = true});
@@ -186,19 +186,21 @@ class MoveTransaction {
     co_return Status();
   }
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const KeyMover::SyncMembers& sync_members_;
   const KeyMover::Caller caller_;
   const std::string change_;
   const object::Key record_key_;
   std::vector<object::Key> locked_keys_;
   std::string found_record_;
   std::vector<Move> moves_;
-  TransactionDriver driver_{engine_};
+  TransactionDriver driver_{env_};
   size_t completed_ = 0;
 };
 
-Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Caller caller) {
-  const KeyPlacement& placement = engine.placement();
+Async<Status> move_keys(DispatchEnv& env, const KeyMover::SyncMembers& sync_members,
+                        KeyMover::Names names, KeyMover::Caller caller) {
+  const KeyPlacement& placement = env.placement();
   const uint64_t change = placement.state().change;
   std::erase_if(names,
                 [&](const std::string& name) { return !placement.moves(placement.key(name, 0)); });
@@ -207,7 +209,8 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
     if (placement.phase() != KeyPlacement::Phase::moving || placement.state().change != change) {
       co_return keys_are_moving();
     }
-    MoveTransaction transaction(engine, rest.first(std::min(count, rest.size())), caller);
+    MoveTransaction transaction(env, sync_members, rest.first(std::min(count, rest.size())),
+                                caller);
     Status status = co_await transaction.run();
     if (!status) co_return status;
     rest = rest.subspan(transaction.completed());
@@ -218,16 +221,17 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
 
 // It retries after -TRYAGAIN, because the keys are refused until the prepared transaction that a
 // crashed move has left on them is resolved.
-Async<Status> complete_interrupted_move(ShardEngine& engine, KeyMover::Caller caller) {
-  const uint64_t until_us = engine.loop().clock().monotonic_us() + kIntentTimeoutUs;
-  while (engine.placement().phase() == KeyPlacement::Phase::moving) {
-    MoveTransaction transaction(engine, {}, caller);
+Async<Status> complete_interrupted_move(DispatchEnv& env, const KeyMover::SyncMembers& sync_members,
+                                        KeyMover::Caller caller) {
+  const uint64_t until_us = env.loop().clock().monotonic_us() + kIntentTimeoutUs;
+  while (env.placement().phase() == KeyPlacement::Phase::moving) {
+    MoveTransaction transaction(env, sync_members, {}, caller);
     const Status status = co_await transaction.run();
     if (status || status.error().code != ErrorCode::try_again ||
-        engine.loop().clock().monotonic_us() > until_us) {
+        env.loop().clock().monotonic_us() > until_us) {
       co_return status;
     }
-    co_await runtime::delay(engine.loop(), kIntentPollUs);
+    co_await runtime::delay(env.loop(), kIntentPollUs);
   }
   co_return Status();
 }

@@ -8,14 +8,17 @@
 #pragma once
 
 #include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
 // An error is the text of a client's reply. REQUIRES: the names are distinct.
-runtime::Async<runtime::Status> move_keys(ShardEngine& engine, KeyMover::Names names,
-                                          KeyMover::Caller caller);
+runtime::Async<runtime::Status> move_keys(DispatchEnv& env,
+                                          const KeyMover::SyncMembers& sync_members,
+                                          KeyMover::Names names, KeyMover::Caller caller);
 // Moves the keys of the move record, if there is one.
-runtime::Async<runtime::Status> complete_interrupted_move(ShardEngine& engine,
+runtime::Async<runtime::Status> complete_interrupted_move(DispatchEnv& env,
+                                                          const KeyMover::SyncMembers& sync_members,
                                                           KeyMover::Caller caller);
 
 }  // namespace quorate::redis

@@ -4,6 +4,7 @@
 
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
@@ -35,19 +36,22 @@ cluster::SharedTexts compare_and_set(const Colocation& from, const Colocation& t
 
 }  // namespace
 
-RuleChanges::RuleChanges(ShardEngine& engine, Drain drain)
-    : engine_(engine), steps_(std::make_unique<MemberSteps>(engine, std::move(drain))) {}
+RuleChanges::RuleChanges(DispatchEnv& env, KeyMover& key_mover, Sharded<RuleChanges> all,
+                         Drain drain)
+    : env_(env),
+      key_mover_(key_mover),
+      steps_(std::make_unique<MemberSteps>(env, all, std::move(drain))) {}
 
 RuleChanges::~RuleChanges() = default;
 
 void RuleChanges::serve(cluster::PeerCalls& calls) { steps_->serve(calls); }
 
 Async<bool> RuleChanges::sync_members() {
-  const runtime::Clock& clock = engine_.loop().clock();
+  const runtime::Clock& clock = env_.loop().clock();
   for (const uint64_t deadline_us = clock.monotonic_us() + kMemberSyncTimeoutUs;;) {
     const bool is_synced = co_await steps_->take_everywhere(MemberStep::sync, {});
     if (is_synced || clock.monotonic_us() >= deadline_us) co_return is_synced;
-    co_await runtime::delay(engine_.loop(), kMemberSyncRetryUs);
+    co_await runtime::delay(env_.loop(), kMemberSyncRetryUs);
   }
 }
 
@@ -55,8 +59,8 @@ Async<bool> RuleChanges::sync_members() {
 
 // Commits the step from `from` to `to`. Returns the committed state, which may be another node's.
 Async<RuleChanges::Decision> RuleChanges::decide(Colocation from, Colocation to) {
-  const runtime::Future<runtime::Result<cluster::SharedTexts>> committing(engine_.loop());
-  commit_texts(engine_, cluster::TextKind::colocation, std::bind_front(&compare_and_set, from, to),
+  const runtime::Future<runtime::Result<cluster::SharedTexts>> committing(env_.loop());
+  commit_texts(env_, cluster::TextKind::colocation, std::bind_front(&compare_and_set, from, to),
                committing.setter());
   const auto committed = co_await committing;
   if (!committed) co_return runtime::fail(error_reply_of(committed.error()));
@@ -73,21 +77,21 @@ Async<RuleChanges::Decision> RuleChanges::decide_and_publish(Colocation from, Co
 }
 
 Async<bool> RuleChanges::await_later_than(uint64_t version, uint64_t timeout_us) {
-  return engine_.conditions().until(
-      [=, this] { return engine_.placement().state().version() > version; }, timeout_us);
+  return env_.conditions().until([=, this] { return env_.placement().state().version() > version; },
+                                 timeout_us);
 }
 
 // ---- beginning a change
 
 Status RuleChanges::may_begin() const {
-  const cluster::ClusterView& view = engine_.cluster().view();
-  if (engine_.is_region())
+  const cluster::ClusterView& view = env_.cluster().view();
+  if (env_.is_region())
     return runtime::fail("ERR the colocation rules of a linked region cannot change");
-  if (engine_.availability().loading() || view.healthy_members() != view.members().size()) {
+  if (env_.availability().loading() || view.healthy_members() != view.members().size()) {
     return runtime::fail(ErrorCode::try_again,
                          "the colocation rules can change only while all nodes are healthy");
   }
-  if (engine_.placement().is_changing()) {
+  if (env_.placement().is_changing()) {
     return runtime::fail(ErrorCode::try_again,
                          "another change of the colocation rules is under way");
   }
@@ -95,7 +99,7 @@ Status RuleChanges::may_begin() const {
 }
 
 Async<Status> RuleChanges::change(Edit edit) {
-  const Colocation& state = engine_.placement().state();
+  const Colocation& state = env_.placement().state();
   for (unsigned attempt = 0; attempt < kChangeAttemptsMax; ++attempt) {
     const auto next = edit(state.rules);
     if (!next) co_return runtime::fail("ERR " + next.error().message);
@@ -108,7 +112,7 @@ Async<Status> RuleChanges::change(Edit edit) {
       co_await steps_->take_everywhere(MemberStep::learn, state);
       co_return Status();
     }
-    co_await runtime::delay(engine_.loop(), kChangeRetryUs);
+    co_await runtime::delay(env_.loop(), kChangeRetryUs);
   }
   co_return runtime::fail(
       ErrorCode::try_again,
@@ -118,8 +122,8 @@ Async<Status> RuleChanges::change(Edit edit) {
 // Blocks the affected keys on all members. Returns the state committed after that: moving,
 // cancelled, or that of another node's change.
 Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
-  const Colocation closed = engine_.placement().state().closed_for(next);
-  Decision decided = co_await decide_and_publish(engine_.placement().state(), closed);
+  const Colocation closed = env_.placement().state().closed_for(next);
+  Decision decided = co_await decide_and_publish(env_.placement().state(), closed);
   if (!decided || *decided != closed) co_return decided;
   bool is_confirmed = co_await steps_->take_everywhere(MemberStep::drain, closed);
   if (is_confirmed) {
@@ -132,35 +136,34 @@ Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
 // ---- finishing a change
 
 bool RuleChanges::has_work() const {
-  const KeyPlacement& placement = engine_.placement();
-  if (engine_.shard() != 0 || !placement.is_changing() || engine_.availability().recovering())
+  const KeyPlacement& placement = env_.placement();
+  if (env_.shard() != 0 || !placement.is_changing() || env_.availability().recovering())
     return false;
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   return !view.yet_to_join() &&
          (placement.phase() < KeyPlacement::Phase::moving || view.self_leads(0));
 }
 
 void RuleChanges::check() {
-  if (has_work() && !std::exchange(is_finishing_, true))
-    engine_.coroutines().start(finish_change());
+  if (has_work() && !std::exchange(is_finishing_, true)) env_.coroutines().start(finish_change());
 }
 
 Async<void> RuleChanges::finish_change() {
   std::string logged;
   while (has_work()) {
-    const Colocation state = engine_.placement().state();
+    const Colocation state = env_.placement().state();
     Decision next = state.cancelled();
     if (state.stage == Colocation::Stage::closed) {
-      const uint64_t timeout_us = kClosedTimeoutUs + engine_.random().below(kClosedTimeoutUs / 4);
+      const uint64_t timeout_us = kClosedTimeoutUs + env_.random().below(kClosedTimeoutUs / 4);
       co_await await_later_than(state.version(), timeout_us);
     } else {
-      const Status swept = co_await engine_.key_mover().sweep();
+      const Status swept = co_await key_mover_.sweep();
       next = swept ? Decision(state.completed()) : std::unexpected(swept.error());
       Async<bool> syncing = sync_members();  // The node that moved the keys may not have synced.
       const bool is_synced = co_await syncing;
       if (!is_synced) next = runtime::fail("too few nodes have synced their journals");
     }
-    if (state != engine_.placement().state()) continue;
+    if (state != env_.placement().state()) continue;
     if (next) {
       next = co_await decide_and_publish(state, *next);
     }

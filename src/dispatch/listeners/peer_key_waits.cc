@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "quorate/dispatch/listeners/key_waits.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -34,8 +34,8 @@ struct PeerKeyWaits::WaitRequest {
   }
 };
 
-PeerKeyWaits::PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls)
-    : engine_(engine), calls_(calls), next_id_(engine.random().next() >> 1) {
+PeerKeyWaits::PeerKeyWaits(ShardEnv& env, KeyWaits& key_waits, cluster::PeerCalls& calls)
+    : env_(env), key_waits_(key_waits), calls_(calls), next_id_(env.random().next() >> 1) {
   calls.serve<WaitRequest>([this](const object::NodeId& from, const WaitRequest& request,
                                   auto reply) { reply(serve(from, request)); });
 }
@@ -53,9 +53,9 @@ void PeerKeyWaits::wait(const object::NodeId& node, const object::Key& key,
   waits_.emplace(id, Wait{node, key.slot, std::move(done)});
   const Kind kind = needed > 1 ? Kind::wait_for_many : Kind::wait;
   send(node, {kind, id, type, since_ms, wire::KeyName::of(key), needed}, [this, id](bool accepted) {
-    if (!accepted) engine_.run_after(kRetryAfterFailureUs, [this, id] { end(id, false); });
+    if (!accepted) env_.run_after(kRetryAfterFailureUs, [this, id] { end(id, false); });
   });
-  engine_.run_after(kWaitUs, [this, id] { end(id, false); });
+  env_.run_after(kWaitUs, [this, id] { end(id, false); });
 }
 
 void PeerKeyWaits::wake_next(const object::NodeId& node, const object::Key& key) {
@@ -83,15 +83,14 @@ bool PeerKeyWaits::end(uint64_t id, bool filled) {
 
 bool PeerKeyWaits::serve(const object::NodeId& from, const WaitRequest& request) {
   if (request.kind == Kind::filled) return end(request.id, true);
-  const object::Key key = request.key.key(engine_.hash_seed());
-  if (key.db >= engine_.settings().databases || !engine_.store().shape().owns(key.slot))
-    return false;
+  const object::Key key = request.key.key(env_.hash_seed());
+  if (key.db >= env_.settings().databases || !env_.store().shape().owns(key.slot)) return false;
   if (request.kind == Kind::wait || request.kind == Kind::wait_for_many) {
     add_waiter(from, request, key);
   } else {
-    engine_.key_waits().wake(key);
+    key_waits_.wake(key);
   }
-  engine_.key_waits().serve();
+  key_waits_.serve();
   return true;
 }
 
@@ -105,7 +104,7 @@ void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& req
   const auto kept = std::make_shared<Kept>(std::string(key.name), key, request);
   kept->notice.kind = Kind::filled;
   kept->notice.key.name = kept->key.name = kept->name;
-  KeyWaits& waits = engine_.key_waits();
+  KeyWaits& waits = key_waits_;
   const auto wake = [this, from, kept, &waits] {
     send(from, kept->notice, [kept, &waits](bool accepted) {
       if (accepted) return;
@@ -115,7 +114,7 @@ void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& req
     return KeyWaits::WakeResult::later;
   };
   waits.add(key, request.type, request.since_ms, request.id, wake, request.needed);
-  engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->key, kept->notice.id); });
+  env_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->key, kept->notice.id); });
 }
 
 }  // namespace quorate::redis

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/join.h"
 
 namespace quorate::redis {
@@ -40,7 +40,7 @@ void RedirectTargets::serve(cluster::PeerCalls& calls) {
         if constexpr (std::same_as<Message, RedirectLookup>) {
           find_here(request.client,
                     [reply](const auto& target) { reply(target ? target->shard + 1 : 0); });
-        } else if (request.shard < engine_.shards()) {
+        } else if (request.shard < env_.shards()) {
           send_here(request.client, request.shard, request.names,
                     [reply, shard = request.shard](bool exists) { reply(exists ? shard + 1 : 0); });
         }
@@ -51,14 +51,14 @@ void RedirectTargets::serve(cluster::PeerCalls& calls) {
 
 void RedirectTargets::find(uint64_t client, Found found) {
   find_here(client, [this, client, found = std::move(found)](std::optional<RedirectTarget> target) {
-    if (target || !engine_.clustered()) return found(target);
+    if (target || !env_.clustered()) return found(target);
     find_elsewhere(client, found);
   });
 }
 
 void RedirectTargets::find_here(uint64_t client, Found found) {
-  engine_.on_every_shard<bool>(
-      [client](ShardEngine& each) { return each.clients().pin(client); },
+  env_.on_every_shard<bool>(
+      [client](ShardEnv& each) { return each.clients().pin(client); },
       [client, found = std::move(found)](const std::vector<bool>& has) {
         const auto owner = std::ranges::find(has, true);
         if (owner == has.end()) return found(std::nullopt);
@@ -72,7 +72,7 @@ void RedirectTargets::find_elsewhere(uint64_t client, Found found) {
         if (*once) std::exchange(*once, nullptr)(target);
       };
   const runtime::Join lookups;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const auto view = cluster.view();
   for (const auto& member : view->members()) {
     if (member.id == view->self_id() || !member.responds()) continue;
@@ -91,43 +91,42 @@ void RedirectTargets::find_elsewhere(uint64_t client, Found found) {
 void RedirectTargets::send(uint64_t source, const RedirectTarget& target, Names names) {
   if (target.node) return send_elsewhere(source, target, names);
   send_here(target.client, target.shard, names, [this, source](bool exists) {
-    if (!exists) engine_.tracking().redirect_broken(source);
+    if (!exists) tracking_.local().redirect_broken(source);
   });
 }
 
 void RedirectTargets::send_here(uint64_t client, unsigned shard, Names names,
                                 std::function<void(bool)> done) {
-  const ShardHandle target = engine_.engine(shard);
-  if (target.is_own()) return done(engine_.tracking().send_redirected(client, names));
-  target.post(
-      [&origin = engine_.loop(), client, done = std::move(done),
-       kept = std::vector<std::string>(names.begin(), names.end())](ShardEngine& there) mutable {
-        const std::vector<std::string_view> views(kept.begin(), kept.end());
-        const bool exists = there.tracking().send_redirected(client, views);
-        origin.post([done = std::move(done), exists] { done(exists); });
-      });
+  if (shard == env_.shard()) return done(tracking_.local().send_redirected(client, names));
+  tracking_.post(shard, [&origin = env_.loop(), client, done = std::move(done),
+                         kept = std::vector<std::string>(names.begin(), names.end())](
+                            Tracking& there) mutable {
+    const std::vector<std::string_view> views(kept.begin(), kept.end());
+    const bool exists = there.send_redirected(client, views);
+    origin.post([done = std::move(done), exists] { done(exists); });
+  });
 }
 
 void RedirectTargets::send_elsewhere(uint64_t source, const RedirectTarget& target, Names names) {
   if (unconfirmed_.contains(source)) return;  // All keys are about to be invalidated.
   const object::NodeId node = target.node.value_or(object::NodeId());
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   if (cluster.view()->find(node) == cluster::ClusterView::kNobody) {
-    return engine_.tracking().redirect_broken(source);
+    return tracking_.local().redirect_broken(source);
   }
   const RedirectedInvalidation request{{target.client}, target.shard, {names.begin(), names.end()}};
   cluster.calls().call(node, request, kRedirectTimeoutUs,
                        [this, source](cluster::CallResult<unsigned> shard) {
                          if (!shard) return invalidate_all_later(source);
-                         if (*shard == 0) engine_.tracking().redirect_broken(source);
+                         if (*shard == 0) tracking_.local().redirect_broken(source);
                        });
 }
 
 void RedirectTargets::invalidate_all_later(uint64_t source) {
   if (!unconfirmed_.insert(source).second) return;
-  engine_.run_after(kRedirectRetryUs, [this, source] {
+  env_.run_after(kRedirectRetryUs, [this, source] {
     unconfirmed_.erase(source);
-    const ClientState* const client = engine_.clients().state_of(source);
+    const ClientState* const client = env_.clients().state_of(source);
     if (client == nullptr || client->tracking == nullptr) return;
     const RedirectTarget& target = client->tracking->redirect;
     if (target.client != 0) send(source, target, {});

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/acl/acl_user.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/assert.h"
 
@@ -14,7 +14,7 @@ namespace quorate::redis {
 void Subscriptions::add(ClientState& client, Topic topic, std::string_view name) {
   if (client.topics == nullptr) client.topics = std::make_shared<ClientTopics>();
   if (!client.topics->names[static_cast<size_t>(topic)].emplace(name).second) return;
-  count(topic, name, engine_.shard(), 1);
+  count(topic, name, env_.shard(), 1);
   index_[static_cast<size_t>(topic)].find(name)->second.here.push_back(client.id);
   notify_other_shards(topic, name, 1);
 }
@@ -28,7 +28,7 @@ void Subscriptions::remove(ClientState& client, Topic topic, std::string_view na
   names.erase(at);
   if (client.topics->empty()) client.topics = nullptr;
   std::erase(index_[static_cast<size_t>(topic)].find(kept)->second.here, client.id);
-  count(topic, kept, engine_.shard(), -1);
+  count(topic, kept, env_.shard(), -1);
   notify_other_shards(topic, kept, -1);
 }
 
@@ -45,7 +45,7 @@ void Subscriptions::count(Topic topic, std::string_view name, unsigned shard, in
   Index& index = index_[static_cast<size_t>(topic)];
   const auto at = index.try_emplace(std::string(name)).first;
   std::vector<uint32_t>& clients = at->second.clients;
-  clients.resize(engine_.shards());
+  clients.resize(env_.shards());
   clients[shard] += static_cast<uint32_t>(change);
   if (std::ranges::all_of(clients, [](uint32_t of) { return of == 0; })) index.erase(at);
   count_in_slot(topic, name, change);
@@ -62,13 +62,10 @@ void Subscriptions::count_in_slot(Topic topic, std::string_view name, int change
 }
 
 void Subscriptions::notify_other_shards(Topic topic, std::string_view name, int change) {
-  for (unsigned i = 0; i < engine_.shards(); ++i) {
-    const ShardHandle target = engine_.engine(i);
-    if (target.is_own()) continue;
-    target.post(
-        [topic, name = std::string(name), shard = engine_.shard(), change](ShardEngine& there) {
-          there.subscriptions().count(topic, name, shard, change);
-        });
+  for (unsigned i = 0; i < env_.shards(); ++i) {
+    if (i == env_.shard()) continue;
+    all_.post(i, [topic, name = std::string(name), shard = env_.shard(),
+                  change](Subscriptions& there) { there.count(topic, name, shard, change); });
   }
 }
 
@@ -86,7 +83,7 @@ void Subscriptions::visit(Topic topic,
 // ---- messages
 
 std::vector<size_t> Subscriptions::receivers_by_shard(Topic topic, std::string_view channel) const {
-  std::vector<size_t> receivers(engine_.shards());
+  std::vector<size_t> receivers(env_.shards());
   const auto note = [&](const Subscribers& audience) {
     for (size_t i = 0; i < audience.clients.size(); ++i) receivers[i] += audience.clients[i];
   };
@@ -110,13 +107,11 @@ size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string
   for (unsigned i = 0; i < receivers.size(); ++i) {
     if (receivers[i] == 0) continue;
     Message copy{topic, std::string(channel), std::string(message)};
-    const ShardHandle target = engine_.engine(i);
-    if (target.is_own()) {
+    if (i == env_.shard()) {
       messages_.push_back(std::move(copy));
       continue;
     }
-    target.post(
-        [copy = std::move(copy)](ShardEngine& there) { there.subscriptions().deliver(copy); });
+    all_.post(i, [copy = std::move(copy)](Subscriptions& there) { there.deliver(copy); });
   }
   return std::accumulate(receivers.begin(), receivers.end(), size_t{0});
 }
@@ -143,10 +138,10 @@ void Subscriptions::push(const Subscribers& audience, Topic topic, std::string_v
   // The message is encoded on demand, once for RESP2 and once for RESP3.
   std::array<OutputBuffer, 2> encoded;
   for (const uint64_t id : audience.here) {
-    const ClientState* const client = engine_.clients().state_of(id);
+    const ClientState* const client = env_.clients().state_of(id);
     if (client == nullptr || message.tls == !client->encrypted) continue;
     if (topic == Topic::requests) {
-      engine_.clients().push(id, message.text);
+      env_.clients().push(id, message.text);
       continue;
     }
     if (client->restricted_as != 0 && !client->user->may_receive(message.channel)) continue;
@@ -162,7 +157,7 @@ void Subscriptions::push(const Subscribers& audience, Topic topic, std::string_v
       writer.bulk(message.channel);
       writer.bulk(message.text);
     }
-    engine_.clients().push(id, bytes.view());
+    env_.clients().push(id, bytes.view());
   }
 }
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -21,7 +21,7 @@ bool reads_its_keys(const CommandSpec& spec) {
 }
 
 // `redirected` means that `client` is a redirect target, which may use RESP2 if it is a subscriber.
-void push_invalidation(ShardEngine& engine, const ClientState& client,
+void push_invalidation(ShardEnv& env, const ClientState& client,
                        std::span<const std::string_view> names, bool redirected) {
   OutputBuffer message;
   ReplyWriter writer(message, client.protocol);
@@ -41,7 +41,7 @@ void push_invalidation(ShardEngine& engine, const ClientState& client,
     writer.array(names.size());
     for (const std::string_view name : names) writer.bulk(name);
   }
-  engine.clients().push(client.id, message.view());
+  env.clients().push(client.id, message.view());
 }
 
 }  // namespace
@@ -51,24 +51,24 @@ void push_invalidation(ShardEngine& engine, const ClientState& client,
 void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done) {
   wanted.number = client.tracking == nullptr ? 0 : client.tracking->number;
   while (wanted.number == 0) {
-    const uint64_t number = engine_.random().next() & ~kTrackedScript;
+    const uint64_t number = env_.random().next() & ~kTrackedScript;
     if (number != 0 && ids_.try_emplace(number, client.id).second) wanted.number = number;
   }
   for (const std::string& prefix : wanted.prefixes) prefixes_[prefix].insert(client.id);
   client.origin = wanted.no_loop ? wanted.number : 0;
   client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
   if (covered_ == nullptr) covered_ = std::make_shared<object::SlotSet>();
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   const bool needs_all = client.tracking->broadcast || view.alone() || view.has_one_leader() ||
                          view.self() >= view.led_slots().size();
   subscribe(needs_all ? object::SlotSet::all() : view.led_slots()[view.self()], std::move(done));
 }
 
 void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) {
-  engine_.on_every_shard_async<bool>(
-      [slots, client_shard = engine_.shard()](ShardEngine& each,
-                                              ShardEngine::Continuation<bool> subscribed) {
-        each.tracking_feed().add_shard(
+  env_.on_every_shard_async<bool>(
+      [slots, client_shard = env_.shard(), feeds = feeds_](ShardEnv& each,
+                                                           Continuation<bool> subscribed) {
+        feeds.of(each).add_shard(
             client_shard, slots,
             [subscribed = std::move(subscribed)]() mutable { subscribed(true); });
       },
@@ -90,7 +90,7 @@ bool Tracking::covers(const Request& request) const {
 
 void Tracking::cover_all(runtime::Task done) {
   subscribe(object::SlotSet::all(),
-            [this, done = std::move(done)]() mutable { engine_.loop().post(std::move(done)); });
+            [this, done = std::move(done)]() mutable { env_.loop().post(std::move(done)); });
 }
 
 void Tracking::stop(ClientState& client) {
@@ -107,22 +107,13 @@ void Tracking::stop(ClientState& client) {
   covered_ = nullptr;
   readers_.clear();
   readers_count_ = 0;
-  for (unsigned i = 0; i < engine_.shards(); ++i) {
-    const ShardHandle shard = engine_.engine(i);
-    if (shard.is_own()) {
-      engine_.tracking_feed().remove_shard(i);
-    } else {
-      shard.post([client_shard = engine_.shard()](ShardEngine& there) {
-        there.tracking_feed().remove_shard(client_shard);
-      });
-    }
-  }
+  feeds_.run_on_all([own = env_.shard()](TrackingFeed& feed) { feed.remove_shard(own); });
 }
 
 // ---- recording reads
 
 bool Tracking::feeds_report_reads() const {
-  return !engine_.clustered() || engine_.cluster().view().data_format() >= kScriptReadsFormat;
+  return !env_.clustered() || env_.cluster().view().data_format() >= kScriptReadsFormat;
 }
 
 uint64_t Tracking::origin_of_script(const ClientState& client) const {
@@ -152,7 +143,7 @@ void Tracking::sent(ClientState& client, const Request& request) {
 
 void Tracking::remember(const ClientState& client, const Request& request) {
   const CommandSpec& spec = *request.spec;
-  if (spec.may_write() && engine_.clustered()) invalidate_own(client, request);
+  if (spec.may_write() && env_.clustered()) invalidate_own(client, request);
   if (!reads_its_keys(spec) || !wants_next_reads(*client.tracking)) return;
   if (spec.has(command_flag::kNoMandatoryKeys)) {
     if (is_of_tracked_script(request)) return;
@@ -189,9 +180,9 @@ void Tracking::invalidate_own(const ClientState& client, const Request& request)
 
 // Keys are chosen at random, so that no order has to be maintained.
 void Tracking::forget_surplus() {
-  const uint64_t keys_max = engine_.settings().tracked_keys_max;
+  const uint64_t keys_max = env_.settings().tracked_keys_max;
   while (keys_max != 0 && readers_.size() > keys_max) {
-    size_t bucket = engine_.random().next() % readers_.bucket_count();
+    size_t bucket = env_.random().next() % readers_.bucket_count();
     while (readers_.bucket_size(bucket) == 0) bucket = (bucket + 1) % readers_.bucket_count();
     const std::string name = readers_.begin(bucket)->first;
     invalidate(name, 0);
@@ -207,7 +198,7 @@ void Tracking::invalidate(const ChangedKeys& changed) {
 }
 
 const ClientState* Tracking::find(uint64_t client) const {
-  const ClientState* const state = engine_.clients().state_of(client);
+  const ClientState* const state = env_.clients().state_of(client);
   return state == nullptr || state->tracking == nullptr ? nullptr : state;
 }
 
@@ -247,7 +238,7 @@ void Tracking::broadcast(const ChangedKeys& changed) {
 void Tracking::invalidate_all() {
   readers_.clear();
   readers_count_ = 0;
-  for (const uint64_t id : engine_.clients().ids()) send_invalidation(id, {});
+  for (const uint64_t id : env_.clients().ids()) send_invalidation(id, {});
 }
 
 void Tracking::send_invalidation(uint64_t client, Names names) {
@@ -255,14 +246,14 @@ void Tracking::send_invalidation(uint64_t client, Names names) {
   if (state == nullptr) return;
   ++state->tracking->invalidations;
   const RedirectTarget& target = state->tracking->redirect;
-  if (target.client == 0) return push_invalidation(engine_, *state, names, false);
-  engine_.redirect_targets().send(client, target, names);
+  if (target.client == 0) return push_invalidation(env_, *state, names, false);
+  redirect_targets_.send(client, target, names);
 }
 
 bool Tracking::send_redirected(uint64_t client, Names names) {
-  const ClientState* const state = engine_.clients().state_of(client);
+  const ClientState* const state = env_.clients().state_of(client);
   if (state == nullptr) return false;
-  push_invalidation(engine_, *state, names, true);
+  push_invalidation(env_, *state, names, true);
   return true;
 }
 
@@ -276,7 +267,7 @@ void Tracking::redirect_broken(uint64_t client) {
   writer.push(2);
   writer.bulk("tracking-redir-broken");
   writer.integer(static_cast<int64_t>(state->tracking->redirect.client));
-  engine_.clients().push(client, message.view());
+  env_.clients().push(client, message.view());
 }
 
 }  // namespace quorate::redis

@@ -7,7 +7,7 @@
 
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/join.h"
 
@@ -85,13 +85,13 @@ struct TrackingFeed::Subscription {
 void TrackingFeed::add_shard(unsigned shard, const object::SlotSet& slots, Done done) {
   const bool anew = !has_shards_;
   slots_.add(slots);
-  shards_.resize(engine_.shards());
+  shards_.resize(env_.shards());
   shards_[shard] = has_shards_ = true;
   listen();
   subscribe_to_nodes(anew, std::move(done));
-  if (renewal_ != nullptr || engine_.shard_cluster() == nullptr) return;
-  renewal_ = engine_.loop().start_timer(kRenewalUs, kRenewalUs,
-                                        [this] { subscribe_to_nodes(false, nullptr); });
+  if (renewal_ != nullptr || env_.shard_cluster() == nullptr) return;
+  renewal_ = env_.loop().start_timer(kRenewalUs, kRenewalUs,
+                                     [this] { subscribe_to_nodes(false, nullptr); });
 }
 
 void TrackingFeed::remove_shard(unsigned shard) {
@@ -108,7 +108,7 @@ void TrackingFeed::listen() {
   const bool wanted = has_shards_ || !nodes_.empty();
   if (wanted == std::exchange(listening_, wanted)) return;
   read_slots_ = {};
-  coordinator::KeySpace& keys = engine_.scheduler().keys();
+  coordinator::KeySpace& keys = env_.scheduler().keys();
   if (wanted) {
     keys.add_listener(*this);
   } else {
@@ -139,8 +139,8 @@ void TrackingFeed::note_reads(const Request& request) {
     if (request.remote_keys != nullptr && request.remote_keys->away(i)) continue;
     const object::Key& key = request.keys[i];
     add({std::string(key.name)}, request.origin, true);
-    if (!engine_.clustered()) continue;
-    if (engine_.cluster().view().self_leads(key.slot)) {
+    if (!env_.clustered()) continue;
+    if (env_.cluster().view().self_leads(key.slot)) {
       read_slots_.add(key.slot);
     } else {
       note(key);
@@ -165,21 +165,21 @@ void TrackingFeed::publish_turn() {
 
 // On a lone node, the changes are posted to the shards before the writer gets its reply.
 void TrackingFeed::publish(const Shared& keys) {
-  if (!engine_.clustered()) return send_to_shards(keys);
+  if (!env_.clustered()) return send_to_shards(keys);
   auto send = [this, keys] {
     send_to_shards(keys);
     send_to_nodes(*keys);
   };
   if (keys->were_read) return send();
-  engine_.scheduler().after_turn(engine_.loop(), std::move(send));
+  env_.scheduler().after_turn(env_.loop(), std::move(send));
 }
 
 void TrackingFeed::send_to_shards(const Shared& keys) {
   for (unsigned shard = 0; shard < shards_.size(); ++shard) {
     if (!shards_[shard]) continue;
-    engine_.engine(shard).post([keys](ShardEngine& there) {
-      if (keys->were_read) return there.tracking().remember_reads(*keys);
-      there.tracking().invalidate(*keys);
+    tracking_.post(shard, [keys](Tracking& there) {
+      if (keys->were_read) return there.remember_reads(*keys);
+      there.invalidate(*keys);
     });
   }
 }
@@ -187,23 +187,22 @@ void TrackingFeed::send_to_shards(const Shared& keys) {
 // ---- other nodes
 
 void TrackingFeed::serve(cluster::PeerCalls& calls) {
-  calls.serve<Invalidation, Subscription>([this]<class Message>(const object::NodeId& from,
-                                                                const Message& request,
-                                                                auto reply) {
-    if constexpr (std::same_as<Message, Subscription>) {
-      reply({renew_subscription(from, request.slots), silent_members(engine_.cluster().view())});
-    } else {
-      send_to_shards(std::make_shared<ChangedKeys>(request.keys()));
-      reply({});
-    }
-  });
+  calls.serve<Invalidation, Subscription>(
+      [this]<class Message>(const object::NodeId& from, const Message& request, auto reply) {
+        if constexpr (std::same_as<Message, Subscription>) {
+          reply({renew_subscription(from, request.slots), silent_members(env_.cluster().view())});
+        } else {
+          send_to_shards(std::make_shared<ChangedKeys>(request.keys()));
+          reply({});
+        }
+      });
 }
 
 uint64_t TrackingFeed::renew_subscription(const object::NodeId& id, const object::SlotSet& slots) {
   if (nodes_.empty()) wanted_ = {};
   wanted_.add(slots);
   Node& node = nodes_[id];
-  if (node.until_us < now_us()) node.number = engine_.random().next();
+  if (node.until_us < now_us()) node.number = env_.random().next();
   node.slots.add(slots);
   node.until_us = now_us() + kSubscriptionUs;
   listen();
@@ -233,7 +232,7 @@ void TrackingFeed::send_to_nodes(const ChangedKeys& keys) {
 
 void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
                                 const Invalidation& message) {
-  engine_.shard_cluster()->calls().call(
+  env_.shard_cluster()->calls().call(
       id, message, cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
       [this, id, number](const auto& response) {
         const auto at = nodes_.find(id);
@@ -244,9 +243,9 @@ void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
 // `anew` means that no local client has tracked a key yet, so none can have missed a change.
 void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   if (!done) done = [] {};
-  if (!engine_.clustered()) return done();
+  if (!env_.clustered()) return done();
   const runtime::Join calls;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const auto view = cluster.view();
   const Subscription request{slots_};
   for (const auto& node : view->members()) {
@@ -254,7 +253,7 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
     cluster.calls().call(
         node.id, request, cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
         [this, ended = calls.expect(), id = node.id, anew](const auto& response) {
-          if (response && !is_death_disputed(engine_.cluster().view(), response->silent_members)) {
+          if (response && !is_death_disputed(env_.cluster().view(), response->silent_members)) {
             on_subscribed(id, response->number, anew);
           } else {
             on_unreachable(id);
@@ -282,7 +281,7 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
 // commit writes whose invalidations do not arrive, while clients here cache the results of quorum
 // reads.
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   const cluster::ClusterView::Place place = view.find(id);
   const bool may_lead = place != cluster::ClusterView::kNobody &&
                         view.member(place).liveness != cluster::Liveness::dead;

@@ -21,10 +21,12 @@ constexpr uint64_t kBroadcastTickUs = 25'000;
 
 }  // namespace
 
-Broadcast::Broadcast(ShardEngine& engine) : engine_(engine), delivery_(engine) {
-  engine.shard_cluster()->calls().serve(cluster::PeerService::messages,
-                                        std::bind_front(&Broadcast::receive, this));
-  engine.shard_cluster()->calls().serve<InterestRevocation>(
+Broadcast::Broadcast(ShardEnv& env, Sharded<Outbox> outboxes, Subscriptions& subscriptions,
+                     Sharded<Tracking> tracking)
+    : env_(env), outboxes_(outboxes), delivery_(env, subscriptions, tracking) {
+  env.shard_cluster()->calls().serve(cluster::PeerService::messages,
+                                     std::bind_front(&Broadcast::receive, this));
+  env.shard_cluster()->calls().serve<InterestRevocation>(
       [this](const object::NodeId& from, InterestRevocation, auto reply) {
         on_revocation(from, reply);
       });
@@ -34,9 +36,9 @@ Broadcast::Broadcast(ShardEngine& engine) : engine_(engine), delivery_(engine) {
 
 void Broadcast::send(std::string records, Done done) {
   if (own_ == nullptr) {
-    own_ = std::make_unique<MessageStream>(engine_, engine_.cluster().view().self_id(),
-                                           engine_.random().next(),
-                                           std::bind_front(&Broadcast::on_response, this));
+    own_ =
+        std::make_unique<MessageStream>(env_, env_.cluster().view().self_id(), env_.random().next(),
+                                        std::bind_front(&Broadcast::on_response, this));
   }
   Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
   Audience wanted_by = interests_.audience_of(records);
@@ -62,11 +64,11 @@ void Broadcast::append(BroadcastEntry entry, Result result, Done done) {
     entry.wanted_by = Audience::everyone();
   entry.recipients = own_->recipients_for(entry.wanted_by);
   const bool has_messages = entry.has_messages(), is_for_everyone = entry.wanted_by.is_everyone();
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     if (has_messages && !member.responds()) entry.skipped.push_back(member.id);
   }
   const uint64_t since_us =
-      engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(entry.records.size());
+      env_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(entry.records.size());
   pending_.push_back({own_->end(), since_us, has_messages, is_for_everyone, entry.skipped,
                       std::move(result), std::move(done)});
   if (!entry.wanted_by.empty()) {
@@ -108,7 +110,7 @@ void Broadcast::advance_own() {
 // the entry is sent to all nodes instead. They then keep copies of it, and their own later entries
 // cannot overtake it.
 bool Broadcast::has_ended(Pending& first) {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   if (!first.awaits_everyone) {
     first.result.nodes = static_cast<unsigned>(view.members().size());
     if (first.number < own_->stable()) return true;
@@ -131,7 +133,7 @@ bool Broadcast::has_ended(Pending& first) {
 // told, so that none sends such a member a script whose messages would overtake that entry.
 void Broadcast::note_skipped_members(const Pending& ended) {
   BroadcastEntry notice{now_us()};
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     if (!own_->is_lacked_by(member.id, ended.number)) continue;
     note_behind(member.id, ended.number);
     if (std::ranges::count(ended.skipped, member.id) == 0) notice.skipped.push_back(member.id);
@@ -147,10 +149,7 @@ void Broadcast::note_behind(const object::NodeId& node, uint64_t number) {
 
 void Broadcast::tell_outboxes(void (Outbox::*note)(const object::NodeId&),
                               const object::NodeId& node) {
-  (engine_.outbox().*note)(node);
-  for (unsigned shard = 1; shard < engine_.shards(); ++shard) {
-    engine_.engine(shard).post([note, node](ShardEngine& there) { (there.outbox().*note)(node); });
-  }
+  outboxes_.run_on_all([note, node](Outbox& each) { (each.*note)(node); });
 }
 
 // ---- the streams of other nodes
@@ -182,7 +181,7 @@ void Broadcast::receive(const object::NodeId& from, std::string_view bytes,
 Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object::NodeId& from) {
   Copy& copy = copies_[packet.stream];
   if (copy.stream == nullptr) {
-    copy.stream = std::make_unique<MessageStream>(engine_, packet.origin, packet.stream,
+    copy.stream = std::make_unique<MessageStream>(env_, packet.origin, packet.stream,
                                                   [](uint64_t, std::string_view) {});
   }
   if (copy.is_latest || from != packet.origin) return copy;
@@ -196,7 +195,7 @@ Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object
 // Whether all entries that causally precede this one have been delivered here. Entries from before
 // this node began to listen are not awaited, because nobody sends them again.
 bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
-  const object::NodeId& self = engine_.cluster().view().self_id();
+  const object::NodeId& self = env_.cluster().view().self_id();
   if (!entry.wanted_by.contains(self)) return true;
   return std::ranges::all_of(entry.dependencies, [&](const auto& dependency) {
     if (!dependency.recipients.contains(self)) return true;
@@ -237,11 +236,11 @@ void Broadcast::deliver_next(Copy& copy) {
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
     note_behind(node, own_->end());
-    if (responds(node)) engine_.outbox().when_delivered([](uint64_t, unsigned) {});
+    if (responds(node)) outboxes_.local().when_delivered([](uint64_t, unsigned) {});
   }
   copy.stream->note_delivered(
       delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
-  copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());
+  copy.stream->trim(kKeptStreamBytes / env_.cluster().view().members().size());
   copy.held_since_us.reset();
 }
 
@@ -269,7 +268,7 @@ void Broadcast::give_up_order(Copy& copy) {
 }
 
 bool Broadcast::responds(const object::NodeId& node) const {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   const cluster::ClusterView::Place place = view.find(node);
   return place != cluster::ClusterView::kNobody && view.member(place).responds();
 }
@@ -283,7 +282,7 @@ bool Broadcast::is_orphan(const Copy& copy) const {
 
 void Broadcast::follow_view() {
   has_new_view_ = true;
-  delivery_.follow_view(engine_.cluster().view());
+  delivery_.follow_view(env_.cluster().view());
   tick();
 }
 
@@ -307,7 +306,7 @@ void Broadcast::tick() {
 }
 
 void Broadcast::tick_later() {
-  engine_.loop().start_once(timer_, kBroadcastTickUs, [this] { tick(); });
+  env_.loop().start_once(timer_, kBroadcastTickUs, [this] { tick(); });
 }
 
 }  // namespace quorate::redis

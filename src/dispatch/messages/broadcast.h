@@ -17,11 +17,15 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/engine/sharded.h"
+
 #include "dispatch/messages/interest_leases.h"
 #include "dispatch/messages/message_delivery.h"
 #include "dispatch/messages/message_stream.h"
 
 namespace quorate::redis {
+
+class Outbox;
 
 class Broadcast {
  public:
@@ -31,8 +35,9 @@ class Broadcast {
   };
   using Done = std::move_only_function<void(Result)>;
 
-  // Serves PeerService::messages from now on. REQUIRES: the engine has a ShardCluster.
-  explicit Broadcast(ShardEngine& engine);
+  // Serves PeerService::messages from now on. REQUIRES: the shard has a ShardCluster.
+  Broadcast(ShardEnv& env, Sharded<Outbox> outboxes, Subscriptions& subscriptions,
+            Sharded<Tracking> tracking);
 
   // Broadcasts encoded MessageRecords. Calls `done` when all responding members that want them have
   // delivered them, or after a timeout. The callbacks run in the order of the calls. REQUIRES: no
@@ -76,13 +81,14 @@ class Broadcast {
   void tell_outboxes(void (Outbox::*note)(const object::NodeId&), const object::NodeId& node);
   void tick();
   void tick_later();
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<Outbox> outboxes_;
   MessageDelivery delivery_;
   std::unique_ptr<MessageStream> own_;  // null before the first entry
   std::map<uint64_t, Copy> copies_;     // by the ID of their stream
-  InterestHolder interests_{engine_};
+  InterestHolder interests_{env_};
   bool has_new_view_ = false;                                    // The next entry goes to everyone.
   std::map<uint64_t, BroadcastEntry::Dependency> dependencies_;  // of the next entry, by stream
   std::deque<Pending> pending_;

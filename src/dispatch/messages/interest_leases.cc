@@ -48,13 +48,13 @@ EntryTopics topics_of(std::string_view records) {
 
 // While a member does not respond, all nodes get every message, so that they know what it lacks.
 Audience InterestHolder::audience_of(std::string_view records) {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   const EntryTopics topics = topics_of(records);
   if (topics.concerns_everyone ||
       !std::ranges::all_of(view.members(), &cluster::ClusterView::Node::responds)) {
     return Audience::everyone();
   }
-  const uint64_t now_us = engine_.loop().clock().latest_us();
+  const uint64_t now_us = env_.loop().clock().latest_us();
   renew_if_busy(now_us);
   const auto may_want = [&](const Lease& lease) {
     if (now_us >= lease.until_us) return true;
@@ -80,7 +80,7 @@ void InterestHolder::renew_if_busy(uint64_t now_us) {
   if (elapsed_us < kInterestRenewalUs) return;
   counted_since_us_ = now_us;
   if (std::exchange(entries_, 0) < kEntriesPerRenewalMin || elapsed_us > kInterestLeaseUs) return;
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   for (const cluster::ClusterView::Node& member : view.members()) {
     if (member.id != view.self_id()) request(member.id, now_us);
   }
@@ -94,8 +94,7 @@ void InterestHolder::request(const object::NodeId& grantor, uint64_t now_us) {
     lease.until_us = now_us + kInterestHeldUs;
     lease.slots = slots->empty() ? nullptr : std::make_unique<object::SlotSet>(*slots);
   };
-  engine_.shard_cluster()->calls().call(grantor, InterestRequest(), kInterestLeaseUs,
-                                        std::move(done));
+  env_.shard_cluster()->calls().call(grantor, InterestRequest(), kInterestLeaseUs, std::move(done));
 }
 
 void InterestHolder::give_up(const object::NodeId& grantor) {
@@ -104,15 +103,17 @@ void InterestHolder::give_up(const object::NodeId& grantor) {
   ++lease.revocations;
 }
 
-InterestGrantor::InterestGrantor(ShardEngine& engine)
-    : engine_(engine), earlier_leases_end_us_(now_us() + kInterestLeaseUs) {
-  engine.shard_cluster()->calls().serve<InterestRequest>(
+InterestGrantor::InterestGrantor(ShardEnv& env, const Subscriptions& subscriptions)
+    : env_(env),
+      subscriptions_(subscriptions),
+      earlier_leases_end_us_(now_us() + kInterestLeaseUs) {
+  env.shard_cluster()->calls().serve<InterestRequest>(
       [this](const object::NodeId& from, InterestRequest, auto reply) { serve(from, reply); });
 }
 
 void InterestGrantor::serve(const object::NodeId& from, cluster::Responder<object::SlotSet> reply) {
   if (!waiters_.empty()) return reply.refuse();
-  object::SlotSet wanted = engine_.subscriptions().slots();
+  object::SlotSet wanted = subscriptions_.slots();
   wanted.add(reserved_);
   Grant& grant = grants_[from];
   grant = {now_us() + kInterestLeaseUs, object::SlotSet::all()};
@@ -153,8 +154,8 @@ void InterestGrantor::revoke(const object::NodeId& holder, uint64_t until_us) {
     grants_.erase(grant);
     release_waiters();
   };
-  engine_.shard_cluster()->calls().call(holder, InterestRevocation(), kInterestLeaseUs,
-                                        std::move(done));
+  env_.shard_cluster()->calls().call(holder, InterestRevocation(), kInterestLeaseUs,
+                                     std::move(done));
 }
 
 void InterestGrantor::release_waiters() {
@@ -164,7 +165,7 @@ void InterestGrantor::release_waiters() {
     if (grant.is_revoked) end_us = std::max(end_us, grant.until_us);
   }
   if (now < end_us) {
-    return engine_.loop().start_once(expiry_, end_us - now, [this] { release_waiters(); });
+    return env_.loop().start_once(expiry_, end_us - now, [this] { release_waiters(); });
   }
   for (runtime::Task& done : std::exchange(waiters_, {})) done();
 }

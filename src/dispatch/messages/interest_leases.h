@@ -13,11 +13,13 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "dispatch/messages/audience.h"
 
 namespace quorate::redis {
+
+class Subscriptions;
 
 struct InterestRequest : wire::Nothing {
   static constexpr auto kService = cluster::PeerService::interest_lease;
@@ -32,7 +34,7 @@ struct InterestRevocation : wire::Nothing {
 // The publishing node's side: it holds leases on the interests of the other members.
 class InterestHolder {
  public:
-  explicit InterestHolder(ShardEngine& engine) : engine_(engine) {}
+  explicit InterestHolder(ShardEnv& env) : env_(env) {}
 
   // Returns the other nodes that may want some of the records, and renews the leases when due.
   Audience audience_of(std::string_view records);
@@ -48,7 +50,7 @@ class InterestHolder {
   void renew_if_busy(uint64_t now_us);
   void request(const object::NodeId& grantor, uint64_t now_us);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   boost::unordered_flat_map<object::NodeId, Lease, cluster::NodeIdHash> leases_;
   uint64_t counted_since_us_ = 0, entries_ = 0;
 };
@@ -56,8 +58,8 @@ class InterestHolder {
 // The subscribing node's side: it grants leases on its interest, and revokes them.
 class InterestGrantor {
  public:
-  // Serves PeerService::interest_lease from now on. REQUIRES: the engine has a ShardCluster.
-  explicit InterestGrantor(ShardEngine& engine);
+  // Serves PeerService::interest_lease from now on. REQUIRES: the shard has a ShardCluster.
+  InterestGrantor(ShardEnv& env, const Subscriptions& subscriptions);
 
   // Whether all members send the messages of these slots here.
   bool receives(const object::SlotSet& slots) const;
@@ -76,9 +78,10 @@ class InterestGrantor {
   void serve(const object::NodeId& from, cluster::Responder<object::SlotSet> reply);
   void revoke(const object::NodeId& holder, uint64_t until_us);
   void release_waiters();
-  uint64_t now_us() const { return engine_.loop().clock().latest_us(); }
+  uint64_t now_us() const { return env_.loop().clock().latest_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Subscriptions& subscriptions_;
   const uint64_t earlier_leases_end_us_;  // This node may have granted leases before it restarted.
   std::map<object::NodeId, Grant> grants_;
   object::SlotSet reserved_;

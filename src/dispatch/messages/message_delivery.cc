@@ -16,24 +16,23 @@ constexpr uint64_t kCutOffUs = 3'000'000;
 constexpr uint64_t kLastRecordUs = 10'000'000;
 constexpr std::string_view kTurnsMissing = "the last turns of a coordinator are unknown";
 
-void close_subscribers(ShardEngine& engine, std::string_view reason) {
+void close_subscribers(ShardEnv& env, std::string_view reason) {
   size_t closed = 0;
-  for (const uint64_t id : engine.clients().ids()) {
-    const ClientState* const client = engine.clients().state_of(id);
-    if (client == nullptr || !is_subscriber(*client) || engine.is_sentinel_for(*client)) continue;
-    engine.clients().close(id);
+  for (const uint64_t id : env.clients().ids()) {
+    const ClientState* const client = env.clients().state_of(id);
+    if (client == nullptr || !is_subscriber(*client) || env.is_sentinel_for(*client)) continue;
+    env.clients().close(id);
     ++closed;
   }
   if (closed == 0) return;
   spdlog::warn("Shard {} has closed {} subscribers, which may have missed messages: {}",
-               engine.shard(), closed, reason);
+               env.shard(), closed, reason);
 }
 
 }  // namespace
 
 ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender, uint64_t sent_us) {
   ReceiverCounts counts;
-  Subscriptions& subscriptions = engine_.subscriptions();
   decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
     const bool has_term = record.source != MessageRecord::Source::no_term;
     if (has_term && !advance(record, sender, sent_us)) return;
@@ -45,9 +44,9 @@ ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender,
           sender == Sender::this_node ||
           (sent_us >= listening_since_us_ && message.kind != PubsubMessage::Kind::local_event);
       const size_t receivers =
-          is_wanted ? subscriptions.publish(message.topic(), message.channel, message.text) : 0;
+          is_wanted ? subscriptions_.publish(message.topic(), message.channel, message.text) : 0;
       if (!has_term) counts.push_back(receivers);
-      if (subscriptions.has_messages()) subscriptions.deliver();
+      if (subscriptions_.has_messages()) subscriptions_.deliver();
     });
   });
   return counts;
@@ -86,10 +85,10 @@ std::string MessageDelivery::own_progress() const {
 }
 
 void MessageDelivery::await_end(uint64_t group, Cursor& cursor) {
-  const bool is_current = engine_.cluster().view().groups().find(group) != nullptr;
+  const bool is_current = env_.cluster().view().groups().find(group) != nullptr;
   if (is_current || cursor.turn == MessageRecord::kEndOfTerm) return cursor.end_timer.reset();
   if (cursor.end_timer != nullptr) return;
-  cursor.end_timer = engine_.loop().start_timer(kLastRecordUs, 0, [this, &cursor, from = now_us()] {
+  cursor.end_timer = env_.loop().start_timer(kLastRecordUs, 0, [this, &cursor, from = now_us()] {
     cursor.turn = MessageRecord::kEndOfTerm;
     invalidate_caches();
     report_gap(from, kTurnsMissing);
@@ -100,9 +99,9 @@ void MessageDelivery::report_gap(uint64_t until_us, std::string_view reason) {
   if (until_us <= listening_since_us_) return;
   invalidate_caches();
   listening_since_us_ = now_us();
-  close_subscribers(engine_, reason);
-  for (unsigned shard = 1; shard < engine_.shards(); ++shard) {
-    engine_.engine(shard).post([reason](ShardEngine& there) { close_subscribers(there, reason); });
+  close_subscribers(env_, reason);
+  for (unsigned shard = 1; shard < env_.shards(); ++shard) {
+    env_.handle(shard).post([reason](ShardEnv& there) { close_subscribers(there, reason); });
   }
 }
 
@@ -110,11 +109,11 @@ void MessageDelivery::report_gap(uint64_t until_us, std::string_view reason) {
 // covers all groups that fail over together.
 void MessageDelivery::invalidate_caches() {
   if (std::exchange(is_invalidating_, true)) return;
-  engine_.loop().post([this] {
+  env_.loop().post([this] {
     is_invalidating_ = false;
-    for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-      engine_.engine(shard).post([](ShardEngine& there) {
-        if (there.tracking().clients() != 0) there.tracking().invalidate({.all = true});
+    for (unsigned shard = 0; shard < env_.shards(); ++shard) {
+      tracking_.post(shard, [](Tracking& there) {
+        if (there.clients() != 0) there.invalidate({.all = true});
       });
     }
   });
@@ -130,7 +129,7 @@ void MessageDelivery::follow_view(const cluster::ClusterView& view) {
       std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds);
   if (2 * responding > std::ssize(view.members())) return cut_off_timer_.reset();
   if (cut_off_timer_ != nullptr) return;
-  cut_off_timer_ = engine_.loop().start_timer(
+  cut_off_timer_ = env_.loop().start_timer(
       kCutOffUs, 0, [this] { report_gap(now_us(), "this node is cut off from the majority"); });
 }
 

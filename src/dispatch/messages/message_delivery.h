@@ -15,9 +15,13 @@
 #include <vector>
 
 #include "quorate/dispatch/messages/message.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
+
+class Subscriptions;
+class Tracking;
 
 // The number of subscribers that each message has reached. Only messages that belong to no turn,
 // such as those of PUBLISH, have a count.
@@ -25,7 +29,8 @@ using ReceiverCounts = std::vector<uint64_t>;
 
 class MessageDelivery {
  public:
-  explicit MessageDelivery(ShardEngine& engine) : engine_(engine) {}
+  MessageDelivery(ShardEnv& env, Subscriptions& subscriptions, Sharded<Tracking> tracking)
+      : env_(env), subscriptions_(subscriptions), tracking_(tracking) {}
 
   enum class Sender : uint8_t { this_node, other_node };
   // REQUIRES: no command is running.
@@ -52,9 +57,11 @@ class MessageDelivery {
   bool advance(const MessageRecord& record, Sender sender, uint64_t sent_us);
   void await_end(uint64_t group, Cursor& cursor);
   void invalidate_caches();
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  Subscriptions& subscriptions_;
+  const Sharded<Tracking> tracking_;
   std::map<std::pair<uint64_t, uint64_t>, Cursor> cursors_;  // by group and shard
   // Messages that other nodes sent before this time are not delivered, and cause no gap.
   uint64_t listening_since_us_ = now_us();

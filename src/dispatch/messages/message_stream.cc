@@ -66,7 +66,7 @@ std::string MessageStream::encode(const object::NodeId& to, uint64_t number) con
 
 Audience MessageStream::recipients_for(Audience wanted_by) const {
   if (wanted_by.is_everyone() || stable_ >= end()) return wanted_by;
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     const auto peer = peers_.find(member.id);
     const uint64_t delivered = peer == peers_.end() ? 1 : peer->second.delivered;
     if (is_receiver(member.id) && delivered < wanted_.of(member.id)) wanted_by.add(member.id);
@@ -118,14 +118,14 @@ void MessageStream::trim(size_t bytes_max, uint64_t keep_from) {
 // ---- sending
 
 bool MessageStream::is_receiver(const object::NodeId& node) const {
-  return node != origin_ && node != engine_.cluster().view().self_id();
+  return node != origin_ && node != env_.cluster().view().self_id();
 }
 
 // A new member may have wanted any entry that was dropped before it was known, so these count as
 // lost for it.
 MessageStream::Peer& MessageStream::peer_of(const object::NodeId& node) {
   const auto [at, is_new] = peers_.try_emplace(node);
-  if (is_new && origin_ == engine_.cluster().view().self_id()) {
+  if (is_new && origin_ == env_.cluster().view().self_id()) {
     Audience member;
     member.add(node);
     lost_.note(member, first_);
@@ -145,7 +145,7 @@ uint64_t MessageStream::first_lacked_by(const object::NodeId& node, const Peer& 
 bool MessageStream::send(const std::function<bool(const object::NodeId&)>& is_chosen) {
   bool has_work = false;
   uint64_t stable = end();
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     if (!is_receiver(member.id)) continue;
     Peer& peer = peer_of(member.id);
     stable = std::min(stable, first_lacked_by(member.id, peer));
@@ -171,7 +171,7 @@ void MessageStream::call(const object::NodeId& node, Peer& peer, uint64_t number
   const std::string packet = encode(node, number);
   if (packet.size() > cluster::kMessageBodyBytesMax - 1024) return;
   ++peer.calls;
-  engine_.shard_cluster()->calls().call(
+  env_.shard_cluster()->calls().call(
       node, cluster::PeerService::messages, packet,
       cluster::CallTimeout::while_healthy(kPacketTimeoutUs),
       [this, node, number, attempt = peer.attempt](cluster::PeerCalls::Response response) {
@@ -201,7 +201,7 @@ bool MessageStream::is_lacked_by(const object::NodeId& node, uint64_t number) co
 
 MessageStream::Coverage MessageStream::coverage(uint64_t number) const {
   Coverage coverage;
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     const auto peer = peers_.find(member.id);
     if (peer == peers_.end()) continue;
     if (peer->second.delivered > number) {

@@ -17,7 +17,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "dispatch/messages/audience.h"
 #include "dispatch/messages/message_delivery.h"
@@ -67,9 +67,9 @@ class MessageStream {
   // Receives the number of an acknowledged entry (0 for a probe), and its encoded ReceiverCounts.
   using Responded = std::function<void(uint64_t number, std::string_view counts)>;
 
-  // REQUIRES: it lives as long as the engine's loop runs.
-  MessageStream(ShardEngine& engine, const object::NodeId& origin, uint64_t id, Responded responded)
-      : engine_(engine), origin_(origin), id_(id), responded_(std::move(responded)) {}
+  // REQUIRES: it lives as long as the shard's loop runs.
+  MessageStream(ShardEnv& env, const object::NodeId& origin, uint64_t id, Responded responded)
+      : env_(env), origin_(origin), id_(id), responded_(std::move(responded)) {}
   MessageStream(const MessageStream&) = delete;
   MessageStream& operator=(const MessageStream&) = delete;
 
@@ -130,9 +130,9 @@ class MessageStream {
   void call(const object::NodeId& node, Peer& peer, uint64_t number);
   void on_response(Peer& peer, uint64_t number, uint64_t attempt, std::string_view response);
   std::string encode(const object::NodeId& to, uint64_t number) const;
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const object::NodeId origin_;
   const uint64_t id_;
   const Responded responded_;

@@ -3,22 +3,22 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/messages/broadcast.h"
 
 namespace quorate::redis {
 
-Outbox::Outbox(ShardEngine& engine) : engine_(engine) {}
+Outbox::Outbox(ShardEnv& env, Sharded<Outbox> all) : env_(env), all_(all) {}
 
 Outbox::~Outbox() = default;
 
-void Outbox::serve_peers() {
-  if (engine_.shard() != 0) return;
-  QUORATE_ASSERT(engine_.shard_cluster() != nullptr);
-  broadcast_ = std::make_unique<Broadcast>(engine_);
-  interest_ = std::make_unique<InterestGrantor>(engine_);
+void Outbox::serve_peers(Subscriptions& subscriptions, Sharded<Tracking> tracking) {
+  if (env_.shard() != 0) return;
+  QUORATE_ASSERT(env_.shard_cluster() != nullptr);
+  broadcast_ = std::make_unique<Broadcast>(env_, all_, subscriptions, tracking);
+  interest_ = std::make_unique<InterestGrantor>(env_, subscriptions);
 }
 
 // When the responding members change, an empty entry tells them of this node's stream. Other
@@ -27,8 +27,8 @@ void Outbox::follow_view() {
   if (broadcast_ == nullptr) return;
   broadcast_->follow_view();
   const auto before = std::exchange(responding_, {});
-  if (!engine_.clustered()) return;
-  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+  if (!env_.clustered()) return;
+  for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
     if (member.responds()) responding_.emplace_back(member.id, member.epoch);
   }
   std::ranges::sort(responding_);
@@ -36,12 +36,12 @@ void Outbox::follow_view() {
 }
 
 unsigned Outbox::needed_copies(coordinator::QuorumChoice quorums) const {
-  const cluster::Quorum quorum = quorums.in(engine_.cluster().view().quorum());
+  const cluster::Quorum quorum = quorums.in(env_.cluster().view().quorum());
   return std::min(quorum.write, quorum.replicas / 2 + 1);
 }
 
 bool Outbox::receives(const object::SlotSet& slots) const {
-  if (engine_.shard_cluster() == nullptr || engine_.cluster().view().alone()) return true;
+  if (env_.shard_cluster() == nullptr || env_.cluster().view().alone()) return true;
   return interest_ != nullptr && interest_->receives(slots);
 }
 
@@ -49,13 +49,12 @@ bool Outbox::receives(const object::SlotSet& slots) const {
 // shard arrive there in order.
 runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
   const runtime::Signal reserved;
-  engine_.engine(0).post(
-      [slots, &origin = engine_.loop(), signal = reserved.sender()](ShardEngine& first) {
-        first.outbox().interest_->reserve(slots, [&origin, signal] { origin.post(signal); });
-      });
+  all_.post(0, [slots, &origin = env_.loop(), signal = reserved.sender()](Outbox& first) {
+    first.interest_->reserve(slots, [&origin, signal] { origin.post(signal); });
+  });
   co_await reserved;
   subscribe();
-  engine_.engine(0).post([](ShardEngine& first) { first.outbox().interest_->release(); });
+  all_.post(0, [](Outbox& first) { first.interest_->release(); });
 }
 
 void Outbox::Bundle::seal_messages() {
@@ -108,9 +107,9 @@ void Outbox::send(Bundle bundle) {
     }
   };
   if (broadcast_ != nullptr) return broadcast_->send(std::move(bundle.records), notify);
-  engine_.engine(0).post([records = std::move(bundle.records), &origin = engine_.loop(),
-                          notify](ShardEngine& first) mutable {
-    first.outbox().broadcast_->send(std::move(records), [&origin, notify](auto result) {
+  all_.post(0, [records = std::move(bundle.records), &origin = env_.loop(),
+                notify](Outbox& first) mutable {
+    first.broadcast_->send(std::move(records), [&origin, notify](auto result) {
       origin.post(std::bind_front(notify, std::move(result)));
     });
   });

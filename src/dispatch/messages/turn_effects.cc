@@ -4,7 +4,7 @@
 
 #include "quorate/coordinator/election/receipts.h"
 #include "quorate/dispatch/messages/outbox.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -18,42 +18,42 @@ constexpr uint64_t kEffectsSender = 0;
 
 void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
   if (captured_ != nullptr) return wire::append(*captured_, message);
-  if (!engine_.clustered()) return publish(message);
-  wire::append(unopened_[engine_.cluster().view().group_of(slot)], message);
+  if (!env_.clustered()) return publish(message);
+  wire::append(unopened_[env_.cluster().view().group_of(slot)], message);
 }
 
 // A request that only publishes still replicates a turn. That turn carries its recorded reply
 // (receipt), so a retry after a failover does not publish twice.
 void TurnEffects::publish(const PubsubMessage& message) {
   if (captured_ != nullptr) return wire::append(*captured_, message);
-  if (request_ == nullptr || !engine_.clustered()) {
+  if (request_ == nullptr || !env_.clustered()) {
     publish_in_region(message);
     if (!message.is_event()) to_regions_(message);
     return;
   }
   const uint16_t slot = request_->keys[0].slot;
-  coordinator::Terms& terms = engine_.shard_cluster()->terms();
+  coordinator::Terms& terms = env_.shard_cluster()->terms();
   if (is_strict(*request_) && terms.term_of(slot)) terms.confirm(slot);
   ++published_;
   publish(message, slot);
 }
 
 bool TurnEffects::is_strict(const Request& request) const {
-  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView& view = env_.cluster().view();
   return view.may_discard_writes() &&
          request.quorums.in(view.quorum()).write >= view.quorum().write &&
          !view.conflict_policies().sloppy(request.keys[0].name);
 }
 
 void TurnEffects::publish_in_region(const PubsubMessage& message) {
-  if (engine_.clustered()) return engine_.outbox().add(message);
-  engine_.subscriptions().publish(message.topic(), message.channel, message.text);
+  if (env_.clustered()) return outbox_.add(message);
+  subscriptions_.publish(message.topic(), message.channel, message.text);
 }
 
 void TurnEffects::publish_captured(std::string messages) {
-  if (engine_.clustered()) return queue_.push_back({nullptr, 0, std::move(messages)});
+  if (env_.clustered()) return queue_.push_back({nullptr, 0, std::move(messages)});
   decode_each<PubsubMessage>(messages, [this](const PubsubMessage& message) { publish(message); });
-  engine_.subscriptions().deliver();
+  subscriptions_.deliver();
 }
 
 // ---- turns
@@ -79,7 +79,7 @@ void TurnEffects::on_turn(uint64_t group, uint64_t turn, bool is_strict, std::st
 }
 
 uint64_t TurnEffects::first_pending_turn() const {
-  return engine_.shard_cluster()->replicator().write_quorum().first_pending_turn();
+  return env_.shard_cluster()->replicator().write_quorum().first_pending_turn();
 }
 
 void TurnEffects::release() {
@@ -96,21 +96,21 @@ void TurnEffects::send(const Batch& batch) {
       ++failures_;
       return;
     }
-    engine_.outbox().add(term->record(0, batch.turn, batch.messages));
+    outbox_.add(term->record(0, batch.turn, batch.messages));
     term->reported = term->reported.value_or(0);  // Only subscribers' nodes are told now.
   }
   decode_each<PubsubMessage>(batch.messages, [&](const PubsubMessage& message) {
-    if (batch.term == nullptr) engine_.outbox().add(message);
+    if (batch.term == nullptr) outbox_.add(message);
     if (!message.is_event()) to_regions_(message);
   });
 }
 
 void TurnEffects::note_sent(std::shared_ptr<Term> term) {
   ++sent_;
-  engine_.outbox().when_delivered([this, term = std::move(term)](uint64_t, unsigned) {
+  outbox_.when_delivered([this, term = std::move(term)](uint64_t, unsigned) {
     if (term != nullptr && !term->has_failed) term->undelivered.pop_front();
     for (++delivered_; !waiters_.empty() && waiters_.front().first <= delivered_;) {
-      engine_.loop().post(std::move(waiters_.front().second));
+      env_.loop().post(std::move(waiters_.front().second));
       waiters_.pop_front();
     }
   });
@@ -119,8 +119,8 @@ void TurnEffects::note_sent(std::shared_ptr<Term> term) {
 // Queues the messages that no term has taken, and closes the terms that have ended. After a failed
 // journal write the messages stay unqueued until a later turn sends their changes.
 void TurnEffects::end_turn() {
-  const storage::Journal& journal = engine_.store().journal();
-  if (!unopened_.empty() && (engine_.store().write_refusal().empty() ||
+  const storage::Journal& journal = env_.store().journal();
+  if (!unopened_.empty() && (env_.store().write_refusal().empty() ||
                              journal.written_position() == journal.end_position())) {
     for (auto& [group, messages] : std::exchange(unopened_, {})) {
       queue_.push_back({nullptr, 0, std::move(messages)});
@@ -133,7 +133,7 @@ void TurnEffects::end_turn() {
   if (!std::exchange(may_have_ended_terms_, false)) return;
   std::erase_if(terms_, [this](const auto& of) {
     const Term& term = *of.second;
-    if (engine_.shard_cluster()->terms().serves({of.first, term.established.ballot.round})) {
+    if (env_.shard_cluster()->terms().serves({of.first, term.established.ballot.round})) {
       return false;
     }
     may_have_ended_terms_ = may_have_ended_terms_ || !is_resolved(term);
@@ -151,7 +151,7 @@ void TurnEffects::when_delivered(runtime::Task done) {
 
 void TurnEffects::await_queue(runtime::Task done) {
   const uint64_t batches = sent_ + queue_.size();
-  if (delivered_ == batches) return engine_.loop().post(std::move(done));
+  if (delivered_ == batches) return env_.loop().post(std::move(done));
   waiters_.emplace_back(batches, std::move(done));
 }
 
@@ -163,7 +163,7 @@ runtime::Async<void> TurnEffects::await_delivery() {
 }
 
 uint64_t TurnEffects::first_undelivered_turn(uint64_t group, const object::NodeId& node) const {
-  if (engine_.outbox().is_behind(node) || delivering_adopted_.contains(group)) return 0;
+  if (outbox_.is_behind(node) || delivering_adopted_.contains(group)) return 0;
   const auto at = terms_.find(group);
   if (at == terms_.end() || at->second->undelivered.empty()) return UINT64_MAX;
   return at->second->undelivered.front();
@@ -174,31 +174,32 @@ uint64_t TurnEffects::first_undelivered_turn(uint64_t group, const object::NodeI
 void TurnEffects::on_established(Established term,
                                  std::span<const coordinator::ReceiptLog> adopted) {
   const uint64_t group = term.group;
-  const auto own = std::make_shared<Term>(Term{std::move(term), engine_.shard()});
+  const auto own = std::make_shared<Term>(Term{std::move(term), env_.shard()});
   terms_[group] = own;
   may_have_ended_terms_ = true;  // The last term of a group that a move ends is over at once.
-  if (!engine_.cluster().view().may_discard_writes()) return;
+  if (!env_.cluster().view().may_discard_writes()) return;
   for (const coordinator::ReceiptLog& log : adopted) send_adopted(group, log);
-  engine_.outbox().add(own->record(0, 0));
+  outbox_.add(own->record(0, 0));
   own->reported = 0;
   own->undelivered.push_back(0);
   for (auto& [batches, done] : waiters_) batches += batches > sent_ ? 1 : 0;
   note_sent(own);
-  engine_.outbox().when_delivered([this, at = delivering_adopted_.insert(group)](
-                                      uint64_t, unsigned) { delivering_adopted_.erase(at); });
+  outbox_.when_delivered([this, at = delivering_adopted_.insert(group)](uint64_t, unsigned) {
+    delivering_adopted_.erase(at);
+  });
 }
 
 void TurnEffects::send_adopted(uint64_t group, const coordinator::ReceiptLog& log) {
   constexpr auto kSource = MessageRecord::Source::successor;
-  const MessageRecord last{kSource,    group,      engine_.shard(),
+  const MessageRecord last{kSource,    group,      env_.shard(),
                            log.term(), log.from(), MessageRecord::kEndOfTerm};
   for (const std::string_view records : log.records_of(kEffectsSender)) {
     decode_each<MessageRecord>(records, [&](MessageRecord record) {
       record.source = kSource;
-      engine_.outbox().add(record);
+      outbox_.add(record);
     });
   }
-  engine_.outbox().add(last);
+  outbox_.add(last);
 }
 
 bool TurnEffects::is_resolved(const Term& term) const {
@@ -207,18 +208,18 @@ bool TurnEffects::is_resolved(const Term& term) const {
 
 void TurnEffects::end(const Term& term) {
   if (!term.reported || term.has_failed || term.established.committed() < term.last_turn) return;
-  engine_.outbox().add(term.record(0, MessageRecord::kEndOfTerm));
+  outbox_.add(term.record(0, MessageRecord::kEndOfTerm));
 }
 
 // The reports prevent false alarms after a failover. A new leader may have only the later messages
 // of this term, and the other nodes must be able to tell that they have missed no earlier one.
 void TurnEffects::report_progress(Report report) {
-  if (!engine_.cluster().view().may_discard_writes()) return;
+  if (!env_.cluster().view().may_discard_writes()) return;
   release();
   for (const auto& [group, term] : terms_) {
     const uint64_t turn = std::min(term->established.committed(), first_pending_turn() - 1);
     if (term->has_failed || (report == Report::changes && term->reported == turn)) continue;
-    engine_.outbox().add(term->record(0, turn));
+    outbox_.add(term->record(0, turn));
     term->reported = turn;
   }
 }

@@ -9,7 +9,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 
 #include "dispatch/notifications/field_changes.h"
@@ -185,7 +185,7 @@ void KeyEvents::apply(const std::string& classes) {
   names_fields_ = is_enabled('h') && has_any("STIV");
   observes_commands_ = names_fields_ || has_any("nmoc");
   if (before == !classes_.empty()) return;
-  coordinator::KeySpace& keys = engine_.scheduler().keys();
+  coordinator::KeySpace& keys = env_.scheduler().keys();
   if (before) {
     keys.remove_listener(*this);
   } else {
@@ -249,14 +249,14 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
   // RENAME and MOVE create the new key first, but the old key's event must come first.
   if (event_of(spec, args, true).ends_with("_to")) std::ranges::reverse(changed);
   for (const Changed& of : changed) {
-    const uint16_t db = engine_.databases().shown(of.key.db);
+    const uint16_t db = env_.databases().shown(of.key.db);
     const bool second = spec.second_database != nullptr
                             ? spec.second_database(args, db) == db
                             : spec.first_key == 1 && args.size() > 2 && of.name != args[1];
     const std::string_view event = of.event.empty() ? event_of(spec, args, second) : of.event;
     object::Key key = of.key;
     key.name = of.name;
-    const auto now = engine_.scheduler().keys().open(key, coordinator::KeySpace::Touch::no);
+    const auto now = env_.scheduler().keys().open(key, coordinator::KeySpace::Touch::no);
     const bool removed_by_expiry = !now.exists && event == "expire";
     const bool persists = now.exists && event == "expire" && now.expiry_ms() == 0;  // GETEX
     if (persists) {
@@ -281,18 +281,18 @@ void KeyEvents::lost(const object::Key& key, storage::Loss loss) {
   const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
   if (!is_enabled(event_class)) return;
   Changed of{key, std::string(key.name)};
-  if (names_fields_ && loss == Loss::fields) of.fields = expired_fields(engine_.store(), key);
+  if (names_fields_ && loss == Loss::fields) of.fields = expired_fields(env_.store(), key);
   notify(of,
          loss == Loss::expired   ? "expired"
          : loss == Loss::evicted ? "evicted"
                                  : "hexpired",
          event_class);
-  engine_.loop().post([&subscriptions = engine_.subscriptions()] { subscriptions.deliver(); });
+  env_.loop().post([this] { subscriptions_.deliver(); });
 }
 
 void KeyEvents::notify(const Changed& of, std::string_view event, char event_class) {
   if (!is_enabled(event_class)) return;
-  const std::string db = std::to_string(engine_.databases().shown(of.key.db));
+  const std::string db = std::to_string(env_.databases().shown(of.key.db));
   if (is_enabled('K')) publish(of.key.slot, "__keyspace@" + db + "__:" + of.name, event);
   if (is_enabled('E'))
     publish(of.key.slot, "__keyevent@" + db + "__:" + std::string(event), of.name);
@@ -307,7 +307,7 @@ void KeyEvents::notify_overwritten(const Changed& of, const coordinator::KeyRef&
 
 void KeyEvents::notify_fields(const Changed& of, std::string_view event) {
   if (!names_fields_ || of.fields.empty()) return;
-  const uint16_t db = engine_.databases().shown(of.key.db);
+  const uint16_t db = env_.databases().shown(of.key.db);
   std::string list;
   for (const std::string& field : of.fields) list += fmt::format("{}:{},", field.size(), field);
   list.pop_back();
@@ -328,15 +328,15 @@ void KeyEvents::notify_fields(const Changed& of, std::string_view event) {
 }
 
 void KeyEvents::publish(uint16_t slot, const std::string& channel, std::string_view message) {
-  if (HeldMessages* const held = engine_.subscriptions().held_messages()) {
+  if (HeldMessages* const held = subscriptions_.held_messages()) {
     held->emplace_back(
         [this, slot, channel, text = std::string(message)] { publish(slot, channel, text); });
     return;
   }
   // With `cluster-enabled yes` events stay on this node, because clients subscribe on every node.
   using Kind = PubsubMessage::Kind;
-  const Kind kind = engine_.settings().redirects ? Kind::local_event : Kind::event;
-  engine_.effects().publish({kind, channel, message}, slot);
+  const Kind kind = env_.settings().redirects ? Kind::local_event : Kind::event;
+  effects_.publish({kind, channel, message}, slot);
 }
 
 }  // namespace quorate::redis

@@ -16,8 +16,8 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/speculation.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/routing/key_prefetch.h"
@@ -37,10 +37,10 @@ constexpr size_t kLookAheadMax = 256;
 
 // Whether so many bytes wait for a peer that its requests are refused with -TRYAGAIN. The link is
 // still read, because it also carries votes and acknowledgements.
-bool is_too_much_to_send(ShardEngine& engine, size_t bytes) {
+bool is_too_much_to_send(ShardEnv& env, size_t bytes) {
   constexpr uint64_t kBytesMin = 2 << 20, kBytesMax = 32 << 20, kMemoryDivisor = 32;
   if (bytes <= kBytesMin) return false;
-  const uint64_t memory = engine.store().settings().resident_bytes_max();
+  const uint64_t memory = env.store().settings().resident_bytes_max();
   return bytes > kBytesMax || (memory != 0 && bytes > memory / kMemoryDivisor);
 }
 
@@ -48,11 +48,11 @@ bool is_too_much_to_send(ShardEngine& engine, size_t bytes) {
 
 void BatchRun::start() {
   seal();
-  if (receiver_ == nullptr) receiver_ = &engine_.loop();
+  if (receiver_ == nullptr) receiver_ = &env_.loop();
   for (const RequestState& state : states_) ++batches_[state.batch].requests;
-  prefetch_keys(engine_.store(), *this);
+  prefetch_keys(env_.store(), *this);
   const auto has_order = [](const BatchState& batch) { return batch.id.connection != 0; };
-  in_cluster_ = engine_.clustered() || std::ranges::any_of(batches_, has_order);
+  in_cluster_ = env_.clustered() || std::ranges::any_of(batches_, has_order);
   starting_ = true;
   if (in_cluster_) {
     start_in_cluster();
@@ -65,17 +65,17 @@ void BatchRun::start() {
 
 void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
   run_locked();
-  engine_.scheduler().after_turn(receiver,
-                                 [self = shared_from_this(), ended = std::move(ended)]() mutable {
-                                   self->charge_.set(0);
-                                   ended();
-                                 });
+  env_.scheduler().after_turn(receiver,
+                              [self = shared_from_this(), ended = std::move(ended)]() mutable {
+                                self->charge_.set(0);
+                                ended();
+                              });
 }
 
 void BatchRun::run_locked() {
   seal();
   parts_ = size();
-  const storage::ShardStore& store = engine_.store();
+  const storage::ShardStore& store = env_.store();
   const auto is_here = [&](size_t i) {
     return !request(i).keys.empty() && store.shape().owns(request(i).keys[0].slot);
   };
@@ -85,13 +85,13 @@ void BatchRun::run_locked() {
       store.prefetch_ahead(i, size(), storage::ShardStore::For::change,
                            [this](size_t at) -> const object::Key& { return request(at).keys[0]; });
     }
-    run(i, load_keys_blocking(engine_, request(i)));
+    run(i, load_keys_blocking(env_, request(i)));
   }
 }
 
 bool BatchRun::has_obsolete_key() const {
   return std::ranges::any_of(std::views::iota(size_t{0}, size()),
-                             [this](size_t i) { return engine_.placement().refuses(request(i)); });
+                             [this](size_t i) { return env_.placement().refuses(request(i)); });
 }
 
 void BatchRun::read_replies(object::ByteReader& in) {
@@ -115,8 +115,8 @@ void BatchRun::run_one(size_t i) {
     const BatchState& batch = batches_[states_[i].batch];
     if (batch.replies == batch.requests) batch_ran(states_[i].batch);
   };
-  if (engine_.scheduler().ready(request(i).keys)) return run_and_count({});
-  engine_.scheduler().when_ready(
+  if (env_.scheduler().ready(request(i).keys)) return run_and_count({});
+  env_.scheduler().when_ready(
       request(i).keys[0],
       [self = shared_from_this(), run_and_count](const auto& status) { run_and_count(status); });
 }
@@ -127,7 +127,7 @@ BatchRun::~BatchRun() {
 
 void BatchRun::set_peer(const object::NodeId& peer) {
   peer_ = peer;
-  peer_reply_bytes_ = engine_.peer_reply_bytes();
+  peer_reply_bytes_ = env_.peer_reply_bytes();
 }
 
 void BatchRun::count_reply_bytes() {
@@ -138,8 +138,8 @@ void BatchRun::count_reply_bytes() {
 
 bool BatchRun::is_congested() {
   if (!peer_) return false;
-  const auto& links = engine_.shard_cluster()->calls().links();
-  return is_too_much_to_send(engine_, *peer_reply_bytes_ + links.queued_bytes(*peer_));
+  const auto& links = env_.shard_cluster()->calls().links();
+  return is_too_much_to_send(env_, *peer_reply_bytes_ + links.queued_bytes(*peer_));
 }
 
 template <class Write>
@@ -166,19 +166,19 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
   write_reply(i, [&] {
     ReplyWriter reply(replies_, request(i).protocol);
     if (!status) return reply.error(admission_error_text(status.error()));
-    const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
+    const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(env_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     // Only a lone node reserves journal space here. A cluster has done so before admission, so that
     // a leader with a full disk refuses the write in time.
-    if (!in_cluster_ && request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
+    if (!in_cluster_ && request(i).spec->may_write()) env_.runner().prepare_journal(request(i));
     if (in_cluster_ && request(i).has_scripts) {
-      Speculation speculation(engine_, request(i));
-      engine_.runner().run(request(i), replies_, nullptr, {});
+      Speculation speculation(env_, request(i));
+      env_.runner().run(request(i), replies_, nullptr, {});
       abandoned_ = !speculation.end(request(i));
       return;
     }
-    CommandRunner& runner = engine_.runner();
+    CommandRunner& runner = env_.runner();
     if (!is_script(i) || !in_cluster_) return runner.run(request(i), replies_, nullptr, {});
     const BatchState& batch = batches_[states_[i].batch];
     if (has_receipt(i)) runner.set_receipt(RequestReceipt{batch.receipt, batch.replies});
@@ -190,8 +190,8 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 // ---- in a cluster
 
 void BatchRun::start_in_cluster() {
-  engine_.shard_cluster()->admission().on_requests_arrived();
-  commit_start_ = CommitStart::now(engine_);
+  env_.shard_cluster()->admission().on_requests_arrived();
+  commit_start_ = CommitStart::now(env_);
   for (auto i = static_cast<uint32_t>(size()); i-- > 0;) {
     states_[i].next = std::exchange(batches_[states_[i].batch].next, i);
   }
@@ -203,12 +203,12 @@ void BatchRun::start_in_cluster() {
 void BatchRun::enter(Batch batch) {
   using Verdict = BatchOrder::Verdict;
   BatchId& id = batches_[batch].id;
-  const uint64_t term = engine_.shard_cluster()->terms().promises();
-  const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id, term);
+  const uint64_t term = env_.shard_cluster()->terms().promises();
+  const Verdict verdict = id.connection == 0 ? Verdict::run : env_.batch_order().enter(id, term);
   if (verdict == Verdict::stale) id = {};  // It has not entered, so it must not call leave().
   if (verdict != Verdict::wait) return begin(batch, verdict);
-  engine_.batch_order().wait(id, [self = shared_from_this(), batch](Verdict at_its_turn) {
-    self->engine_.shard_cluster()->admission().on_requests_arrived();
+  env_.batch_order().wait(id, [self = shared_from_this(), batch](Verdict at_its_turn) {
+    self->env_.shard_cluster()->admission().on_requests_arrived();
     self->begin(batch, at_its_turn);
   });
 }
@@ -231,7 +231,7 @@ void BatchRun::advance(Batch batch) {
   const BatchId id = state.id;
   const bool complete = state.ending == BatchEnding::complete;
   batch_ran(batch);
-  if (id.connection != 0) engine_.batch_order().leave(id, complete);
+  if (id.connection != 0) env_.batch_order().leave(id, complete);
 }
 
 void BatchRun::suspend(size_t i) {
@@ -255,7 +255,7 @@ void BatchRun::resume(size_t i, const Continuation& continuation) {
 void BatchRun::try_request(size_t i) {
   if (locks_its_keys(i)) return run_admitted(i, Need::read_and_change);
   const Need need = need_of(i);
-  if (request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
+  if (request(i).spec->may_write()) env_.runner().prepare_journal(request(i));
   if (passes(i, need)) [[likely]]
     return run_admitted(i, need);
   await_admission(i, need);
@@ -271,10 +271,10 @@ BatchRun::Need BatchRun::need_of(size_t i) const {
 // forwarded script whose first key now has another leader is refused instead.
 bool BatchRun::locks_its_keys(size_t i) const {
   if (!is_script(i)) return false;
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const cluster::ClusterView& view = *env_.shard_cluster()->view();
   const std::span<const object::Key> keys = request(i).keys;
   const auto is_of_this_shard = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot);
+    return env_.store().shape().owns(key.slot);
   };
   const auto is_led = [&](const object::Key& key) { return view.self_leads(key.slot); };
   if (!std::ranges::all_of(keys, is_of_this_shard)) return true;
@@ -284,7 +284,7 @@ bool BatchRun::locks_its_keys(size_t i) const {
 }
 
 bool BatchRun::passes(size_t i, Need need) {
-  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  coordinator::Admission& admission = env_.shard_cluster()->admission();
   return std::ranges::all_of(request(i).keys, [&](const object::Key& key) {
     return admission.pass(key, need, request(i).quorums);
   });
@@ -293,7 +293,7 @@ bool BatchRun::passes(size_t i, Need need) {
 // Returns how many slots this store has dropped. The count is cut to 16 bits, so that the callbacks
 // which capture it need no allocation.
 uint16_t BatchRun::dropped_slots() const {
-  return static_cast<uint16_t>(engine_.store().flusher().dropped_slots());
+  return static_cast<uint16_t>(env_.store().flusher().dropped_slots());
 }
 
 void BatchRun::look_ahead(size_t first, bool reads_before_writes) {
@@ -304,7 +304,7 @@ void BatchRun::look_ahead(size_t first, bool reads_before_writes) {
     if (need == Need::change && reads_before_writes) need = Need::read_and_change;
     const bool has_ticket = ahead_[i].ticket != nullptr && ahead_[i].need >= need;
     if (has_ticket || locks_its_keys(i) || passes(i, need)) continue;
-    coordinator::Admission& admission = engine_.shard_cluster()->admission();
+    coordinator::Admission& admission = env_.shard_cluster()->admission();
     ahead_[i] = {admission.look_ahead(request(i).keys, need, request(i).quorums), need,
                  dropped_slots()};
   }
@@ -325,7 +325,7 @@ void BatchRun::await_admission(size_t i, Need need) {
     });
   };
   suspend(i);
-  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  coordinator::Admission& admission = env_.shard_cluster()->admission();
   if (own.ticket == nullptr) {
     return admission.admit(request(i).keys, need, request(i).quorums, std::move(admitted));
   }
@@ -337,7 +337,7 @@ void BatchRun::await_admission(size_t i, Need need) {
 // lease or a quorum read. Only the commit of a change by the request rules that out.
 bool BatchRun::may_read_stale(size_t i, Need admitted) const {
   using Certainty = coordinator::Admission::Certainty;
-  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  const coordinator::Admission& admission = env_.shard_cluster()->admission();
   return admitted == Need::change && std::ranges::any_of(request(i).keys, [&](const auto& key) {
            return admission.is_current(key, Certainty::to_change) &&
                   !admission.is_current(key, Certainty::to_read_after_commit);
@@ -345,12 +345,12 @@ bool BatchRun::may_read_stale(size_t i, Need admitted) const {
 }
 
 coordinator::Receipts* BatchRun::receipts_for(size_t i) const {
-  return engine_.shard_cluster()->terms().receipts(receipt(states_[i].batch).group);
+  return env_.shard_cluster()->terms().receipts(receipt(states_[i].batch).group);
 }
 
 void BatchRun::run_admitted(size_t i, Need admitted) {
   if (is_congested()) return refuse(i, runtime::fail(ErrorCode::try_again, kCongested));
-  if (engine_.placement().refuses(request(i))) return refuse(i, keys_are_moving());
+  if (env_.placement().refuses(request(i))) return refuse(i, keys_are_moving());
   if (has_receipt(i)) {
     coordinator::Receipts* const receipts = receipts_for(i);
     if (receipts == nullptr || !receipts->may_run(receipt(states_[i].batch))) {
@@ -358,13 +358,13 @@ void BatchRun::run_admitted(size_t i, Need admitted) {
     }
   }
   if (request(i).keys.size() > 1 && !is_script(i) &&
-      !engine_.shard_cluster()->view()->are_in_one_group(request(i).keys)) {
+      !env_.shard_cluster()->view()->are_in_one_group(request(i).keys)) {
     return demand_transaction(i);
   }
-  if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
+  if (has_id(i) && transfers_large_value(env_, request(i))) return demand_transaction(i);
   if (!may_publish(*request(i).spec)) [[likely]]
     return run_checked(i, admitted);
-  TurnEffects& effects = engine_.effects();
+  TurnEffects& effects = env_.effects();
   const uint64_t published = effects.published();
   effects.set_request(&request(i));
   run_checked(i, admitted);
@@ -374,41 +374,41 @@ void BatchRun::run_admitted(size_t i, Need admitted) {
 }
 
 void BatchRun::run_checked(size_t i, Need admitted) {
-  const uint64_t position = engine_.store().journal().end_position();
+  const uint64_t position = env_.store().journal().end_position();
   const size_t written = replies_.size();
   // The messages of a request that may have to run again are held back, so that they are not
   // published twice.
   const bool has_commands = may_publish(*request(i).spec);
   const bool holds_messages = has_commands && may_read_stale(i, admitted);
   HeldMessages messages;
-  if (holds_messages) engine_.subscriptions().hold_messages(&messages);
+  if (holds_messages) env_.subscriptions().hold_messages(&messages);
   if (has_own_quorum(i)) {
     run_with_own_quorum(i);
   } else {
     run(i, {});
   }
-  if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
+  if (holds_messages) env_.subscriptions().hold_messages(nullptr);
   if (std::exchange(deferred_, kNone) != kNone) return suspend(i);
   if (std::exchange(abandoned_, false) || lacks_links(request(i), written_reply(i))) {
     drop_replies_from(written);
     return demand_transaction(i);
   }
   // A longer journal alone does not prove a write, because a read may remove an expired key.
-  const bool has_written = engine_.store().journal().end_position() != position &&
+  const bool has_written = env_.store().journal().end_position() != position &&
                            access_of(request(i)) == coordinator::Access::change;
   if (!has_written && (has_commands ? holds_messages : may_read_stale(i, admitted))) {
     drop_replies_from(written);
     return await_admission(i, Need::read_and_change);
   }
   for (runtime::Task& publish : messages) publish();
-  if (!messages.empty()) engine_.subscriptions().deliver();
+  if (!messages.empty()) env_.subscriptions().deliver();
   states_[i].has_run_script = is_script(i);
   if (has_written) return step_past(i);
   step_past_read(i);
 }
 
 void BatchRun::step_past_read(size_t i) {
-  if (may_read_uncommitted(engine_, request(i))) states_[i].read_uncommitted = true;
+  if (may_read_uncommitted(env_, request(i))) states_[i].read_uncommitted = true;
   step_past(i, is_refusal(i) ? BatchEnding::refused : BatchEnding::complete);
 }
 
@@ -448,7 +448,7 @@ void BatchRun::step_past(size_t i, BatchEnding ending) {
   }
   count_reply(i);
   if (batch.sets != coordinator::kAllReplicaSets)
-    batch.sets |= awaited_replica_sets(engine_, request(i).keys[0].slot);
+    batch.sets |= awaited_replica_sets(env_, request(i).keys[0].slot);
   batch.next = states_[i].next;
   if (ending != BatchEnding::complete) skip_rest(batch, ending);
 }
@@ -488,14 +488,14 @@ bool BatchRun::has_own_quorum(size_t i) const {
 }
 
 void BatchRun::run_with_own_quorum(size_t i) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const unsigned write = request(i).quorums.in(cluster.view()->quorum()).write;
-  const uint64_t before = engine_.store().journal().end_position();
+  const uint64_t before = env_.store().journal().end_position();
   cluster.replicator().lower_write_quorum(write);
   run(i, {});
   cluster.replicator().lower_write_quorum(coordinator::Replicator::kWriteQuorumOfCluster);
   if (deferred_ != kNone) return;  // a deferred script continues with the cluster's quorums
-  if (engine_.store().journal().end_position() != before) {  // otherwise it has only read
+  if (env_.store().journal().end_position() != before) {  // otherwise it has only read
     std::unique_ptr<OwnQuorums>& own = batches_[states_[i].batch].own;
     if (own == nullptr) own = std::make_unique<OwnQuorums>();
     own->turn = cluster.replicator().turn_of_last_change();
@@ -536,9 +536,9 @@ void BatchRun::await_first_commits() {
 // The waiting task keeps the run alive. The `ended` callback must not own the run, or both would
 // leak if the run never ends.
 void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
-  coordinator::ShardScheduler& scheduler = engine_.scheduler();
+  coordinator::ShardScheduler& scheduler = env_.scheduler();
   auto task = [self = shared_from_this(), batch, sets,
-               end = engine_.store().journal().end_position()] {
+               end = env_.store().journal().end_position()] {
     if (batch != kNone) return self->committed(batch, end);
     for (Batch each = 0; each < self->batches_.size(); ++each) {
       const BatchState& state = self->batches_[each];
@@ -557,9 +557,9 @@ void BatchRun::committed(Batch batch, uint64_t end) {
   if (!in_cluster_) return end_batch(batch);
   BatchState& state = batches_[batch];
   if (state.effect_failures) return await_messages(batch, end);
-  state.commit.note_timeouts(engine_, commit_start_, end, state.sets);
+  state.commit.note_timeouts(env_, commit_start_, end, state.sets);
   if (state.own != nullptr) return await_own_quorums(batch);
-  if (receiver_ == &engine_.loop()) {
+  if (receiver_ == &env_.loop()) {
     end_batch(batch);
   } else {
     post_end(batch);
@@ -569,16 +569,16 @@ void BatchRun::committed(Batch batch, uint64_t end) {
 // Holds the reply until the batch's messages are delivered, so that the client's next PUBLISH
 // cannot overtake them on another node.
 void BatchRun::await_messages(Batch batch, uint64_t end) {
-  engine_.effects().when_delivered([self = shared_from_this(), batch, end] {
+  env_.effects().when_delivered([self = shared_from_this(), batch, end] {
     BatchState& state = self->batches_[batch];
     const auto failures = std::exchange(state.effect_failures, std::nullopt);
-    if (failures != self->engine_.effects().failures()) state.commit = {true, true};
+    if (failures != self->env_.effects().failures()) state.commit = {true, true};
     self->committed(batch, end);
   });
 }
 
 void BatchRun::await_own_quorums(Batch batch) {
-  coordinator::CopyWaits& waits = engine_.shard_cluster()->copy_waits();
+  coordinator::CopyWaits& waits = env_.shard_cluster()->copy_waits();
   const OwnQuorums& own = *batches_[batch].own;
   waits.wait(own.needs, own.turn, kOwnQuorumUs,
              [self = shared_from_this(), &waits, &own, batch](bool reached) {

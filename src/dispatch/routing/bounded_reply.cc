@@ -21,8 +21,7 @@ size_t reply_bytes_with_keys(const CommandContext& context) {
     const storage::Collection* const elements = entry->collection();
     stored_bytes += elements != nullptr ? elements->full_bytes() : entry->memory_bytes();
   }
-  return std::max(reply_bytes_without_keys(context.engine),
-                  kReplyBytesPerStoredByte * stored_bytes);
+  return std::max(reply_bytes_without_keys(context.env), kReplyBytesPerStoredByte * stored_bytes);
 }
 
 }  // namespace quorate::redis

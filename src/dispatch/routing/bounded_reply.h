@@ -15,9 +15,9 @@
 namespace quorate::redis {
 
 // The part of the limit that does not depend on the keys.
-inline size_t reply_bytes_without_keys(const ShardEngine& engine) {
+inline size_t reply_bytes_without_keys(const ShardEnv& env) {
   constexpr size_t kLargestStringBytes = size_t{512} << 20, kFramingBytes = size_t{1} << 20;
-  return std::max(reply_bytes_max(engine), kLargestStringBytes) + kFramingBytes;
+  return std::max(reply_bytes_max(env), kLargestStringBytes) + kFramingBytes;
 }
 size_t reply_bytes_with_keys(const CommandContext& context);
 
@@ -32,7 +32,7 @@ size_t write_bounded_reply(CommandContext& context, const Run& run) {
     run();
     return 0;
   }
-  if (out.write_within(begin + reply_bytes_without_keys(context.engine), run)) [[likely]]
+  if (out.write_within(begin + reply_bytes_without_keys(context.env), run)) [[likely]]
     return 0;
   out.truncate(begin);
   if (out.write_within(begin + reply_bytes_with_keys(context), run)) return 0;

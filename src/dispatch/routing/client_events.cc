@@ -20,14 +20,12 @@ std::string sender_text(const ClientState* client) {
                      redacted(redis::quoted(client->user == nullptr ? "" : client->user->name())));
 }
 
-void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
-               const ClientState* client) {
-  const std::string what =
-      spec.code == CommandCode::flushall
-          ? "FLUSHALL"
-          : fmt::format("FLUSHDB of database {}", engine.databases().shown(db));
+void log_flush(ShardEnv& env, const CommandSpec& spec, uint16_t db, const ClientState* client) {
+  const std::string what = spec.code == CommandCode::flushall
+                               ? "FLUSHALL"
+                               : fmt::format("FLUSHDB of database {}", env.databases().shown(db));
   std::string text = fmt::format("{} at {} by {}", what,
-                                 runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
+                                 runtime::format_utc_time(env.loop().clock().wall_ms() / 1000),
                                  sender_text(client));
   spdlog::info("{}", text);
   // An internal flush is reported too, so that a restore learns of one that its backup has missed.

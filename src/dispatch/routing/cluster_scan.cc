@@ -9,7 +9,7 @@
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 
@@ -33,12 +33,12 @@ uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
 
 }  // namespace
 
-void ClusterScan::start(ShardEngine& engine, const Request& request, Finish finish) {
-  engine.coroutines().start(std::make_unique<ClusterScan>(engine, request, std::move(finish)));
+void ClusterScan::start(DispatchEnv& env, const Request& request, Finish finish) {
+  env.coroutines().start(std::make_unique<ClusterScan>(env, request, std::move(finish)));
 }
 
-ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish finish)
-    : engine_(engine),
+ClusterScan::ClusterScan(DispatchEnv& env, const Request& request, Finish finish)
+    : env_(env),
       finish_(std::move(finish)),
       deadline_us_(now_us() + kScanTimeoutUs),
       unsettled_deadline_us_(now_us() + kUnsettledTimeoutUs) {
@@ -52,7 +52,7 @@ runtime::Async<void> ClusterScan::run() {
     // No scan can have returned this cursor. Running SCAN over no slots gives the error, or the
     // empty last page, that Redis would return.
     const runtime::Channel<std::string_view> ran;
-    run_for_slots(engine_, request_.request(0), {}, ran.sender());
+    run_for_slots(env_, request_.request(0), {}, ran.sender());
     const std::string_view page = co_await ran;
     finish_([&](ReplyWriter& reply) { reply.raw(page); });
     co_return;
@@ -68,11 +68,11 @@ runtime::Async<void> ClusterScan::run() {
 void ClusterScan::read_options(uint64_t cursor) {
   const Args args = request_.request(0).args;
   cursor_ = cursor;
-  pass_ = ScanPass(engine_.placement(), request_.request(0), cursor);
+  pass_ = ScanPass(env_.placement(), request_.request(0), cursor);
   wanted_ = scan_option(args, "COUNT", kScanCountUnlessGiven);
   const uint64_t slot = scan_option(args, "SLOT", object::kSlots);
   is_of_one_slot_ =
-      slot < object::kSlots && request_.request(0).db == 0 && !engine_.placement().has_rules();
+      slot < object::kSlots && request_.request(0).db == 0 && !env_.placement().has_rules();
   if (is_of_one_slot_) {
     run_max_ = 1;
     const Position first = slot_begin(static_cast<unsigned>(slot));
@@ -83,7 +83,7 @@ void ClusterScan::read_options(uint64_t cursor) {
 // Collects the pages of one call. If it fails, the error is the text of the client's reply.
 runtime::Async<runtime::Status> ClusterScan::scan() {
   const runtime::Channel<cluster::PeerCalls::Response> responses;
-  while (engine_.clustered()) {
+  while (env_.clustered()) {
     if (!skip_slots_of_other_nodes()) co_return runtime::Status();
     if (runtime::Status sent = request_page(responses.sender()); !sent) co_return sent;
     const cluster::PeerCalls::Response response = co_await responses;
@@ -91,7 +91,7 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
     if (!next) co_return std::unexpected(next.error());
     if (*next == Next::reply) co_return runtime::Status();
     if (*next == Next::pause) {
-      co_await runtime::delay(engine_.loop(), kSlotRetryUs);
+      co_await runtime::delay(env_.loop(), kSlotRetryUs);
     }
   }
   co_return runtime::fail(ErrorCode::try_again, "this node is no longer a member of the cluster");
@@ -100,8 +100,8 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
 // If the scan covers only this node's keys, moves the cursor to the next slot that this node leads.
 // Returns whether a slot is left.
 bool ClusterScan::skip_slots_of_other_nodes() {
-  if (!is_about_own_keys(engine_, request_.request(0))) return true;
-  const ClusterView& view = *engine_.shard_cluster()->view();
+  if (!is_about_own_keys(env_, request_.request(0))) return true;
+  const ClusterView& view = *env_.shard_cluster()->view();
   const unsigned first = slot_of(position_in(cursor_));
   unsigned slot = first;
   while (slot < object::kSlots && !view.self_leads(static_cast<uint16_t>(slot))) ++slot;
@@ -110,7 +110,7 @@ bool ClusterScan::skip_slots_of_other_nodes() {
 }
 
 runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
-  const ClusterView& view = *engine_.shard_cluster()->view();
+  const ClusterView& view = *env_.shard_cluster()->view();
   run_begin_ = run_end_ = slot_of(position_in(cursor_));
   const auto place = view.leader(static_cast<uint16_t>(run_end_));
   const bool own = place == view.self();
@@ -131,7 +131,7 @@ runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   request.args = args;
   const std::optional<object::NodeId> node =
       own ? std::nullopt : std::optional(view.member(place).id);
-  request_for_slots(engine_, node, request, run, kPageTimeoutUs, std::move(done));
+  request_for_slots(env_, node, request, run, kPageTimeoutUs, std::move(done));
   return {};
 }
 

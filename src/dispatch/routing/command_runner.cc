@@ -12,6 +12,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/speculation.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/storage/store/removal/key_pools.h"
@@ -48,13 +49,15 @@ std::string_view out_of_memory_text(storage::ReachedLimit limit) {
 
 }  // namespace
 
-CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
-    : engine_(engine),
-      store_(engine.store()),
-      keys_(engine.scheduler().keys()),
-      times_(engine.times()),
-      key_waits_(engine.key_waits()),
-      subscriptions_(engine.subscriptions()),
+CommandRunner::CommandRunner(DispatchEnv& env, CommandTimes& times, KeyEvents& events,
+                             Notifier& notifier)
+    : env_(env),
+      store_(env.store()),
+      keys_(env.scheduler().keys()),
+      times_(times),
+      events_(events),
+      key_waits_(env.key_waits()),
+      subscriptions_(env.subscriptions()),
       notifier_(notifier) {}
 
 void CommandRunner::prepare_journal(const Request& request) {
@@ -80,19 +83,19 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   } else if (const auto limit = limit_that_refuses(request, store_);
              limit != storage::ReachedLimit::none) {
     error = out_of_memory_text(limit);
-  } else if (engine_.availability().refuses_some()) [[unlikely]] {
-    error = owner_refusal(request, engine_);
+  } else if (env_.availability().refuses_some()) [[unlikely]] {
+    error = owner_refusal(request, env_);
   }
   if (error.empty()) return false;
   reply.error(error);
-  count_error(engine_.statistics().rejected, spec, error);
+  count_error(env_.statistics().rejected, spec, error);
   return true;
 }
 
 // During a speculation, the error is counted only if the speculation is not undone.
 void CommandRunner::count_error(std::vector<uint64_t>& by_command, const CommandSpec& spec,
                                 std::string_view text) {
-  auto count = [&statistics = engine_.statistics(), &by_command, &spec, text = std::string(text)] {
+  auto count = [&statistics = env_.statistics(), &by_command, &spec, text = std::string(text)] {
     ++by_command[spec.id];
     statistics.count_error(text);
   };
@@ -103,26 +106,29 @@ void CommandRunner::count_error(std::vector<uint64_t>& by_command, const Command
 void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* client,
                         std::function<Finish()> make_deferred) {
   const CommandSpec& spec = *request.spec;
-  EngineStatistics& statistics = engine_.statistics();
+  EngineStatistics& statistics = env_.statistics();
   ReplyWriter reply(out, request.protocol);
   if (spec.has(command_flag::kWrite)) {
     if (refuses_write(request, reply)) return;
-    keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
-                           engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
+    keys_.set_may_conflict(store_.replicated() && env_.shard_cluster() != nullptr &&
+                           env_.shard_cluster()->may_conflict(request.keys, request.quorums));
   }
   if (!request.by_internal_client) [[likely]] {
     statistics.count_call(spec);
     if (speculation_ != nullptr) speculation_->note_counted_call(spec);
   }
   if (is_of_tracked_script(request)) [[unlikely]]
-    engine_.tracking_feed().note_reads(request);
+    env_.tracking_feed().note_reads(request);
   const size_t reply_begin = out.size();
   CommandContext context{spec,
                          request.args,
                          request.keys,
                          reply,
                          keys_,
-                         engine_,
+                         env_,
+                         events_,
+                         key_waits_,
+                         speculation_,
                          request.db,
                          client,
                          request.no_touch,
@@ -138,8 +144,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
   ++depth_;
   store_.core().values().forget_expanded();
-  if (engine_.role().observes_requests()) [[unlikely]]
-    engine_.role().observe(request);
+  if (env_.role().observes_requests()) [[unlikely]]
+    env_.role().observe(request);
   size_t refused_bytes = 0;
   try {
     refused_bytes = write_bounded_reply(context, [&] {
@@ -158,7 +164,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   }
   const size_t reply_bytes = out.size() - reply_begin;
   const size_t built_bytes = std::max(reply_bytes, refused_bytes);
-  if (built_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
+  if (built_bytes >= static_cast<uint64_t>(env_.settings().large_reply_bytes)) [[unlikely]]
     times_.keep(CommandLog::large_reply, request, client, built_bytes);
   if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]] {
     const std::string_view error = out.view().substr(reply_begin);
@@ -181,7 +187,7 @@ void CommandRunner::end_running(const Request& request) {
 void CommandRunner::notify_listeners(const Request& request) {
   notifier_.publish_events(request);
   if (depth_ != 0) return;
-  TrackingFeed& feed = engine_.tracking_feed();
+  TrackingFeed& feed = env_.tracking_feed();
   if (feed.pending()) {
     if (store_.preparer().is_preparing()) {
       feed.forget();

@@ -4,20 +4,20 @@
 
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
 
-CommitStart CommitStart::now(ShardEngine& engine) {
-  const auto& journal = engine.store().journal();
-  const uint64_t pending_from = engine.shard_cluster()->replicator().pending_from();
+CommitStart CommitStart::now(ShardEnv& env) {
+  const auto& journal = env.store().journal();
+  const uint64_t pending_from = env.shard_cluster()->replicator().pending_from();
   return {std::min(journal.written_position(), pending_from), journal.end_position()};
 }
 
-void CommitOutcome::note_timeouts(ShardEngine& engine, const CommitStart& start, uint64_t end,
+void CommitOutcome::note_timeouts(ShardEnv& env, const CommitStart& start, uint64_t end,
                                   coordinator::ReplicaSets sets) {
-  const auto& write_quorum = engine.shard_cluster()->replicator().write_quorum();
+  const auto& write_quorum = env.shard_cluster()->replicator().write_quorum();
   if (write_quorum.timed_out(start.begin, end, sets)) are_writes_uncertain = true;
   if (write_quorum.timed_out(start.resolved, end, sets)) are_reads_uncertain = true;
 }

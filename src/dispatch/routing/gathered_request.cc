@@ -14,7 +14,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/join.h"
@@ -30,28 +30,27 @@ constexpr uint64_t kKeysTimeoutUs = 30'000'000;         // for commands that vis
 constexpr uint64_t kWriteTimeoutUs = 5'000'000;         // longer than the timeout of a commit
 constexpr uint64_t kOptionalPartTimeoutUs = 1'000'000;  // for Missing::leave_out
 
-void run_handler(ShardEngine& engine, const Request& request, Finish finish) {
+void run_handler(DispatchEnv& env, const Request& request, Finish finish) {
   OutputBuffer reply;
-  engine.runner().run(request, reply, nullptr,
-                      [&finish] { return std::exchange(finish, nullptr); });
+  env.runner().run(request, reply, nullptr, [&finish] { return std::exchange(finish, nullptr); });
   if (finish) finish([&](ReplyWriter& to) { to.raw(reply.view()); });
 }
 
 }  // namespace
 
-void GatheredRequest::start(ShardEngine& engine, const Request& request, Missing missing, Done done,
+void GatheredRequest::start(DispatchEnv& env, const Request& request, Missing missing, Done done,
                             const object::SlotSet& slots) {
-  QUORATE_ASSERT(engine.shard_cluster() != nullptr);
-  engine.coroutines().start(
-      std::make_unique<GatheredRequest>(engine, request, missing, std::move(done), slots));
+  QUORATE_ASSERT(env.shard_cluster() != nullptr);
+  env.coroutines().start(
+      std::make_unique<GatheredRequest>(env, request, missing, std::move(done), slots));
 }
 
-GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Missing missing,
+GatheredRequest::GatheredRequest(DispatchEnv& env, const Request& request, Missing missing,
                                  Done done, const object::SlotSet& slots)
-    : engine_(engine),
+    : env_(env),
       missing_(missing),
       done_(std::move(done)),
-      reply_(request.spec->gather, engine.random()),
+      reply_(request.spec->gather, env.random()),
       remaining_(slots) {
   request_.add(request);
   request_.seal();
@@ -60,9 +59,9 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
 }
 
 runtime::Async<void> GatheredRequest::run() {
-  if (writes()) ++engine_.flushes_in_flight();
+  if (writes()) ++env_.flushes_in_flight();
   runtime::Status status = co_await gather();
-  if (writes()) --engine_.flushes_in_flight();
+  if (writes()) --env_.flushes_in_flight();
   const bool is_partial =
       !status && writes() && some_done_ && status.error().code != ErrorCode::uncertain;
   if (is_partial) {
@@ -80,7 +79,7 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
     if (!parts) co_return std::unexpected(parts.error());
     for (const Part& part : *parts) {
       remaining_.remove(part.slots);
-      request_for_slots(engine_, part.node, request_.request(0), part.slots, part_timeout_us(),
+      request_for_slots(env_, part.node, request_.request(0), part.slots, part_timeout_us(),
                         std::bind_front(responses.sender(), &part));
     }
     for (size_t pending = parts->size(); pending > 0; --pending) {
@@ -95,8 +94,8 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
       co_return std::unexpected(*refusal_);
     }
     refusal_.reset();
-    co_await runtime::delay(engine_.loop(), kSlotRetryUs);
-    if (!engine_.clustered()) {
+    co_await runtime::delay(env_.loop(), kSlotRetryUs);
+    if (!env_.clustered()) {
       co_return runtime::fail(ErrorCode::cluster_down,
                               "this node is no longer a member of the cluster");
     }
@@ -112,7 +111,7 @@ uint64_t GatheredRequest::part_timeout_us() const {
 
 // Groups the remaining slots by their current leader. Fails if some slot cannot be served.
 runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slots(bool is_retry) {
-  const ClusterView& view = *engine_.shard_cluster()->view();
+  const ClusterView& view = *env_.shard_cluster()->view();
   if (writes()) {
     if (auto enough = coordinator::enough_replicas(view, remaining_); !enough)
       return std::unexpected(enough.error());
@@ -192,14 +191,14 @@ void GatheredRequest::refused(const Part& part, const runtime::Error& why) {
 
 // Sends each member a FLUSHDB of no slots, which makes it drop its search indexes. A member that
 // misses the request learns of the drop by gossip.
-runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
+runtime::Async<void> drop_search_indexes(DispatchEnv& env, IndexDrop where) {
   constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
-  const auto view = engine.shard_cluster()->view();
+  const auto view = env.shard_cluster()->view();
   const std::array<std::string_view, 1> args{"flushdb"};
-  const Request flush{.spec = engine.commands().find(args),
+  const Request flush{.spec = env.commands().find(args),
                       .args = args,
                       .keys = {},
-                      .db = engine.databases().stored(uint16_t{0}),
+                      .db = env.databases().stored(uint16_t{0}),
                       .by_internal_client = true};
   const runtime::Join<cluster::PeerCalls::Response> responses;
   for (size_t place = 0; place < view->led_slots().size(); ++place) {
@@ -207,45 +206,45 @@ runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
     const bool has_slots = !view->led_slots()[place].empty();
     if (!member.healthy() || (has_slots && where == IndexDrop::members_without_slots)) continue;
     const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
-    request_for_slots(engine, node, flush, {}, kEmptyPartTimeoutUs, responses.expect());
+    request_for_slots(env, node, flush, {}, kEmptyPartTimeoutUs, responses.expect());
   }
   co_await responses.all();
 }
 
 namespace {
 
-runtime::Async<void> finish_flush(ShardEngine& engine, Finish finish) {
-  co_await drop_search_indexes(engine, IndexDrop::members_without_slots);
+runtime::Async<void> finish_flush(DispatchEnv& env, Finish finish) {
+  co_await drop_search_indexes(env, IndexDrop::members_without_slots);
   finish([](ReplyWriter& to) { to.ok(); });
 }
 
 }  // namespace
 
-void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
+void reply_from_cluster(DispatchEnv& env, const Request& request, const ClientState* client,
                         Finish finish) {
   if (request.spec->gather == Gather::by_handler)
-    return run_handler(engine, request, std::move(finish));
-  if (request.spec->has(command_flag::kWrite)) log_flush(engine, *request.spec, request.db, client);
+    return run_handler(env, request, std::move(finish));
+  if (request.spec->has(command_flag::kWrite)) log_flush(env, *request.spec, request.db, client);
   if (request.spec->gather == Gather::pages) {
-    return ClusterScan::start(engine, request, std::move(finish));
+    return ClusterScan::start(env, request, std::move(finish));
   }
   object::SlotSet slots = object::SlotSet::all();
-  const ClusterView& view = *engine.shard_cluster()->view();
-  for (unsigned slot = 0; slot < object::kSlots && is_about_own_keys(engine, request); ++slot) {
+  const ClusterView& view = *env.shard_cluster()->view();
+  for (unsigned slot = 0; slot < object::kSlots && is_about_own_keys(env, request); ++slot) {
     const auto number = static_cast<uint16_t>(slot);
     if (!view.self_leads(number)) slots.remove(number);
   }
   const bool flushes = request.spec->has(command_flag::kWrite);
   const bool drops_indexes = flushes && !view.search_indexes()->empty() &&
                              (request.spec->has(command_flag::kUsesAllDatabases) ||
-                              request.db == engine.databases().stored(0));
+                              request.db == env.databases().stored(0));
   GatheredRequest::start(
-      engine, request, GatheredRequest::Missing::fail,
-      [&engine, flushes, drops_indexes, finish = std::move(finish)](
+      env, request, GatheredRequest::Missing::fail,
+      [&env, flushes, drops_indexes, finish = std::move(finish)](
           const runtime::Status& status, const GatheredReply& reply) mutable {
-        if (flushes) engine.tracking_feed().flushed();
+        if (flushes) env.tracking_feed().flushed();
         if (status && drops_indexes) {
-          return engine.coroutines().start(finish_flush(engine, std::move(finish)));
+          return env.coroutines().start(finish_flush(env, std::move(finish)));
         }
         finish([&](ReplyWriter& to) {
           if (status) return reply.write(to);

@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "quorate/dispatch/routing/linked_keys.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/runtime/words.h"
 
@@ -75,24 +75,24 @@ bool may_be_queued(const CommandSpec& spec) {
          needs_no_data(spec);
 }
 
-std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,
+std::optional<uint16_t> selected_database(const ShardEnv& env, const ClientState& client,
                                           std::string_view index) {
   const auto number = object::parse_integer(index);
-  if (!number || *number < 0 || *number >= static_cast<int64_t>(engine.settings().databases)) {
+  if (!number || *number < 0 || *number >= static_cast<int64_t>(env.settings().databases)) {
     return std::nullopt;
   }
   const auto shown = static_cast<uint16_t>(*number);
-  return client.sees_stored ? shown : engine.databases().stored(shown);
+  return client.sees_stored ? shown : env.databases().stored(shown);
 }
 
-ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEngine& engine)
+ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEnv& env)
     : request_(exec) {
   const RequestCopies& queued = client.transaction->commands;
   request_.client = &client;
   request_.db = client.transaction->db;
   numbers_.reserve(3 + client.watched.size() + queued.size());
   for (const WatchedKey& of : client.watched) {
-    keys_.push_back(engine.placement().key(of.name, of.db));
+    keys_.push_back(env.placement().key(of.name, of.db));
   }
   boost::container::small_vector<const Request*, 8> commands;
   size_t words = 0;
@@ -100,7 +100,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
   for (size_t i = 0; i < queued.size(); ++i) {
     const Request* command = &queued.request(i);
     if (is_sort(*command->spec)) {
-      const SortScript& sort = sorts_.emplace_back(*command, engine);
+      const SortScript& sort = sorts_.emplace_back(*command, env);
       if (sort) command = &sort.request();
     }
     commands.push_back(command);
@@ -108,7 +108,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
     about_all_ = about_all_ || redis::is_about_all(*command->spec);
     locks_matches_ = locks_matches_ || command->spec->locks_matches;
     request_.has_scripts = request_.has_scripts || runs_script(*command->spec) ||
-                           (follows_links(*command) && (engine.clustered() || engine.shards() > 1));
+                           (follows_links(*command) && (env.clustered() || env.shards() > 1));
     may_write_ = may_write_ || command->spec->may_write();
     keys_.insert(keys_.end(), command->keys.begin(), command->keys.end());
   }
@@ -125,7 +125,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
     add_number(command->args.size());
     args_.insert(args_.end(), command->args.begin(), command->args.end());
   }
-  request_.spec = engine.commands().find(args_);
+  request_.spec = env.commands().find(args_);
   request_.args = args_;
   request_.keys = keys_;
 }
@@ -134,7 +134,7 @@ void ExecRequest::add_number(size_t number) {
   args_.push_back(numbers_.emplace_back(std::to_string(number)));
 }
 
-bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
+bool ExecPlan::parse(const Request& exec, const ShardEnv& env) {
   ExecArgs args(exec.args.subspan(1));
   args.take(args.number());  // skip the keys, which the request already has
   const uint64_t watched_keys = args.number();
@@ -153,16 +153,16 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
     Request& command = commands.emplace_back(exec);
     command.args = args.take(args.number());
     if (!args.ok() || command.args.empty()) return false;
-    command.spec = engine.commands().find(command.args);
+    command.spec = env.commands().find(command.args);
     command.db = db;
     const bool known = command.spec != nullptr && command.spec->handler != nullptr &&
                        command.spec->arity_fits(command.args.size()) &&
                        may_be_queued(*command.spec) &&
                        (exec.client != nullptr || !redis::is_about_all(*command.spec));
     KeyIndexes indexes;  // stays empty for malformed arguments, which the handler reports
-    if (!known || is_disabled(*command.spec, engine.settings())) return false;
+    if (!known || is_disabled(*command.spec, env.settings())) return false;
     if (command.spec->code == CommandCode::select) {
-      db = selected_database(engine, *exec.client, command.args[1]).value_or(db);
+      db = selected_database(env, *exec.client, command.args[1]).value_or(db);
     }
     (void)keys_of(*command.spec, command.args, indexes);
     if (indexes.size() > keys.size() - next_key) return false;

@@ -5,7 +5,7 @@
 
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/slot_requests.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
@@ -20,15 +20,15 @@ std::string node_name_in(const cluster::ClusterView& view, const object::NodeId&
 
 }  // namespace
 
-bool acts_as_one_server(const ShardEngine& engine) {
-  return engine.clustered() && !engine.settings().redirects;
+bool acts_as_one_server(const ShardEnv& env) {
+  return env.clustered() && !env.settings().redirects;
 }
 
-NodeCalls call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
+NodeCalls call_other_nodes(ShardEnv& env, cluster::PeerService service, std::string_view body,
                            uint64_t timeout_us) {
   NodeCalls calls;
-  if (!engine.clustered()) return calls;
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  if (!env.clustered()) return calls;
+  coordinator::ShardCluster& cluster = *env.shard_cluster();
   const auto timeout = cluster::CallTimeout::while_healthy(timeout_us);
   for (const auto& member : cluster.view()->members()) {
     if (member.id == cluster.view()->self_id()) continue;
@@ -47,25 +47,24 @@ NodeCalls call_other_nodes(ShardEngine& engine, cluster::PeerService service, st
   return calls;
 }
 
-NodeCalls run_on_other_nodes(ShardEngine& engine, const Request& request, uint64_t timeout_us) {
+NodeCalls run_on_other_nodes(ShardEnv& env, const Request& request, uint64_t timeout_us) {
   std::string encoded;
-  if (engine.clustered()) encode_request(request, encoded);
-  return call_other_nodes(engine, cluster::PeerService::node_command, encoded, timeout_us);
+  if (env.clustered()) encode_request(request, encoded);
+  return call_other_nodes(env, cluster::PeerService::node_command, encoded, timeout_us);
 }
 
-NodeCalls run_admin_command(ShardEngine& engine, Args args, uint64_t timeout_us) {
+NodeCalls run_admin_command(ShardEnv& env, Args args, uint64_t timeout_us) {
   Request request;
   request.args = args;
   std::string encoded;
   encode_request(request, encoded);
-  return call_other_nodes(engine, cluster::PeerService::admin_command, encoded, timeout_us);
+  return call_other_nodes(env, cluster::PeerService::admin_command, encoded, timeout_us);
 }
 
-std::optional<std::string> first_failure(const ShardEngine& engine,
-                                         const NodeResponses& responses) {
+std::optional<std::string> first_failure(const ShardEnv& env, const NodeResponses& responses) {
   for (const auto& [node, body] : responses) {
     if (body && !is_error(*body)) continue;
-    const std::string name = "node " + node_name_in(engine.cluster().view(), node);
+    const std::string name = "node " + node_name_in(env.cluster().view(), node);
     if (body) return fmt::format("{} reports: {}", name, reason_of(*body));
     const bool is_old = body.error() == cluster::CallFailure::unknown_service;
     return name + (is_old ? " runs an older release" : " does not respond");
@@ -73,15 +72,15 @@ std::optional<std::string> first_failure(const ShardEngine& engine,
   return std::nullopt;
 }
 
-void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  const auto serve = [&engine](const object::NodeId&, std::string_view body,
-                               cluster::PeerCalls::Reply reply) {
+void serve_node_requests(DispatchEnv& env, cluster::PeerCalls& calls) {
+  const auto serve = [&env](const object::NodeId&, std::string_view body,
+                            cluster::PeerCalls::Reply reply) {
     object::ByteReader in(body);
     std::vector<std::string_view> args;
-    const auto request = decode_request(in, engine, args);
+    const auto request = decode_request(in, env, args);
     if (!request || !in.finished() || !request->spec->everywhere) return;
-    ++engine.statistics().peer_commands;
-    run_for_slots(engine, *request, object::SlotSet::all(),
+    ++env.statistics().peer_commands;
+    run_for_slots(env, *request, object::SlotSet::all(),
                   [reply](std::string_view part) { reply(part); });
   };
   calls.serve(cluster::PeerService::node_command, serve);

@@ -11,7 +11,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/turn_batches.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {
@@ -42,7 +42,7 @@ void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const ob
                     object::ByteWriter out) {
   const size_t end = first + run.replies(batch);
   const bool has_receipt = run.receipt(batch).sender != 0;
-  const bool is_behind = has_receipt && run.engine().outbox().is_behind(from);
+  const bool is_behind = has_receipt && run.env().outbox().is_behind(from);
   uint8_t flags = 0;
   if (has_receipt) {
     if (run.is_uncertain(batch)) flags |= kBatchInDoubt;
@@ -52,7 +52,7 @@ void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const ob
   }
   if (has_receipt && (flags != 0 || run.ending(batch) != BatchEnding::complete)) {
     const coordinator::ReceiptId& id = run.receipt(batch);
-    const auto* const receipts = run.engine().shard_cluster()->terms().receipts(id.group);
+    const auto* const receipts = run.env().shard_cluster()->terms().receipts(id.group);
     if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
   }
   out.byte(std::to_underlying(run.ending(batch)) | flags);
@@ -68,15 +68,13 @@ void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const ob
 
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, RemoteKeys* remote_keys) {
-  ShardEngine& engine = run.engine();
+  ShardEnv& env = run.env();
   DecodedKeys keys;
-  auto request = decode_keyed_request(in, engine, args, keys);
+  auto request = decode_keyed_request(in, env, args, keys);
   if (!request) return 0;
   const bool any_keys =
       remote_keys != nullptr || request->spec->has(command_flag::kNoMandatoryKeys);
-  const auto is_here = [&](const object::Key& key) {
-    return engine.store().shape().owns(key.slot);
-  };
+  const auto is_here = [&](const object::Key& key) { return env.store().shape().owns(key.slot); };
   if (!any_keys && !std::ranges::all_of(request->keys, is_here)) return 0;
   request->remote_keys = remote_keys;
   run.add_stored(*request);
@@ -146,12 +144,12 @@ void PeerRequests::add_batch(const std::shared_ptr<Call>& call, std::string_view
   object::ByteReader in(request);
   const BatchId id{in.varint(), in.varint(), in.varint()};
   if (!in.ok() || id.connection == 0) return;
-  BatchRun& run = *batches_.open(engine_, call->from);
+  BatchRun& run = *batches_.open(env_, call->from);
   place = {&run, run.add_batch(), run.size()};
   const bool decoded = decode_peer_requests(in.raw(in.remaining()), run, args_);
   if (args_.capacity() > kKeptArgumentsMax) args_ = std::vector<std::string_view>();
   if (!decoded) return run.truncate(place.first);
-  engine_.statistics().peer_commands += run.size() - place.first;
+  env_.statistics().peer_commands += run.size() - place.first;
   ++call->open;
   run.set_id(place.batch, id);
   run.set_receipt(place.batch, receipt);

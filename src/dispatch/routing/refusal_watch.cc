@@ -24,8 +24,8 @@ constexpr std::array<RefusalCode, RefusalWatch::kCodes> kRefusalCodes{{
     {"MISCONF", "the disk is full or fails"},
 }};
 
-uint64_t refusals_with(ShardEngine& engine, std::string_view code) {
-  const auto& errors = engine.statistics().errors;
+uint64_t refusals_with(ShardEnv& env, std::string_view code) {
+  const auto& errors = env.statistics().errors;
   const auto found = errors.find(code);
   return found == errors.end() ? 0 : found->second;
 }
@@ -37,11 +37,11 @@ std::string describe_refusals(uint64_t errors, uint64_t outage_ms) {
 
 }  // namespace
 
-void RefusalWatch::each_second(ShardEngine& engine) {
+void RefusalWatch::each_second(ShardEnv& env) {
   using runtime::EventKind;
   for (size_t i = 0; i < kCodes; ++i) {
     const auto& [code, cause] = kRefusalCodes.at(i);
-    const uint64_t count = refusals_with(engine, code);
+    const uint64_t count = refusals_with(env, code);
     Episode& episode = episodes_.at(i);
     const uint64_t more = count - std::min(count, episode.counted);
     episode.counted = count;

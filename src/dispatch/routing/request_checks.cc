@@ -4,10 +4,11 @@
 #include <array>
 #include <string>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/words.h"
 
@@ -54,10 +55,10 @@ bool is_local(const ClientState& client) {
 
 // Whether the command is a PUBLISH on a node that has not connected to its cluster yet. It is
 // refused, because the subscribers on other nodes would miss it.
-bool publishes_too_early(ShardEngine& engine, const CommandSpec& spec) {
+bool publishes_too_early(ShardEnv& env, const CommandSpec& spec) {
   if (!spec.has(command_flag::kPubsub) || !spec.has(command_flag::kMayReplicate)) return false;
-  const cluster::ClusterView& view = engine.cluster().view();
-  return engine.availability().loading_locally() && !engine.clustered() &&
+  const cluster::ClusterView& view = env.cluster().view();
+  return env.availability().loading_locally() && !env.clustered() &&
          (!view.alone() || view.yet_to_join());
 }
 
@@ -65,10 +66,10 @@ bool publishes_too_early(ShardEngine& engine, const CommandSpec& spec) {
 
 bool is_http(Args args) { return same_name(args[0], "POST") || same_name(args[0], "Host:"); }
 
-std::string owner_refusal(const Request& request, const ShardEngine& engine) {
-  const cluster::RegionSettings& region = engine.settings().region;
+std::string owner_refusal(const Request& request, const ShardEnv& env) {
+  const cluster::RegionSettings& region = env.settings().region;
   if (!request.spec->has(command_flag::kWrite) || request.by_internal_client) return {};
-  if (engine.availability().is_obsolete_region()) {
+  if (env.availability().is_obsolete_region()) {
     return "READONLY no other region accepts the writes of this one, which must return empty: see "
            "DYN.REGIONS";
   }
@@ -87,16 +88,16 @@ std::string owner_refusal(const Request& request, const ShardEngine& engine) {
   return {};
 }
 
-bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
-                   ReplyWriter& reply) {
+bool check_request(const Request& request, const ClientState& client, ShardEnv& env,
+                   AccessControl& access, ReplyWriter& reply) {
   const CommandSpec* spec = request.spec;
   const auto refuse = [&](const std::string& text) {
-    engine.statistics().count_error(text);
-    if (spec != nullptr) ++engine.statistics().rejected[spec->id];
+    env.statistics().count_error(text);
+    if (spec != nullptr) ++env.statistics().rejected[spec->id];
     reply.error(text);
     return false;
   };
-  if (spec == nullptr) return refuse(unknown(engine.commands(), request.args));
+  if (spec == nullptr) return refuse(unknown(env.commands(), request.args));
   if (!spec->arity_fits(request.args.size())) {
     // A malformed EXEC always gets -EXECABORT. Within a transaction MultiExec adds that prefix, and
     // outside one it is added here.
@@ -109,11 +110,11 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
     return refuse("NOAUTH Authentication required.");
   }
   if (client.restricted_as != 0) {
-    const std::string denial = denial_of(engine, client, request);
+    const std::string denial = access.denial_of(client, request);
     if (!denial.empty()) return refuse(denial);
   }
-  if (!engine.availability().killer().empty() && !spec->has(command_flag::kAllowBusy)) {
-    return refuse(busy_text(engine.availability().killer()));
+  if (!env.availability().killer().empty() && !spec->has(command_flag::kAllowBusy)) {
+    return refuse(busy_text(env.availability().killer()));
   }
   if (is_subscriber(client) && client.protocol == 2 && !is_for_subscribers(*spec)) {
     return refuse(
@@ -121,7 +122,7 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
         "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
         "context");
   }
-  const EngineSettings& settings = engine.settings();
+  const EngineSettings& settings = env.settings();
   if (spec->has(command_flag::kProtected) && !settings.debug_allowed &&
       !(settings.debug_allowed_local && is_local(client))) {
     return refuse(
@@ -130,24 +131,24 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
         "can run it from a local connection, otherwise you need to set this option in the "
         "configuration file, and then restart the server.");
   }
-  const std::string_view forbidden = engine.role().refusal_of(*spec);
+  const std::string_view forbidden = env.role().refusal_of(*spec);
   if (!forbidden.empty() && !client.is_internal) return refuse(std::string(forbidden));
-  if (publishes_too_early(engine, *spec) ||
-      engine.availability().refuses_as_loading(*spec, client.id,
-                                               client.is_internal && !client.sees_stored)) {
-    if (engine.cluster().view().load_interrupted()) {
+  if (publishes_too_early(env, *spec) ||
+      env.availability().refuses_as_loading(*spec, client.id,
+                                            client.is_internal && !client.sees_stored)) {
+    if (env.cluster().view().load_interrupted()) {
       return refuse(
           "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "
           "the loaded keys with DYN.LOAD ACCEPT PARTIAL");
     }
-    return refuse(engine.availability().loading_locally()
+    return refuse(env.availability().loading_locally()
                       ? "LOADING Redis is loading the dataset in memory"
                       : "LOADING this region is waiting for its first copy: see DYN.REGIONS");
   }
-  if (engine.availability().hides_unsynced_data() && (spec->uses_data() || spec->may_write())) {
+  if (env.availability().hides_unsynced_data() && (spec->uses_data() || spec->may_write())) {
     return refuse(misconf_text("the journal could not be synced, which appendfsync always needs"));
   }
-  const std::string not_owner = owner_refusal(request, engine);
+  const std::string not_owner = owner_refusal(request, env);
   return not_owner.empty() || refuse(not_owner);
 }
 
@@ -157,10 +158,10 @@ bool replies_anyway(const CommandSpec* spec, Replies replies) {
           (spec->code == CommandCode::reset && replies == Replies::none));
 }
 
-runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request) {
+runtime::Status load_keys_blocking(ShardEnv& env, const Request& request) {
   for (const object::Key& key : request.keys) {
-    if (!engine.store().shape().owns(key.slot)) continue;
-    if (auto loaded = engine.store().load_blocking(key); !loaded) return loaded;
+    if (!env.store().shape().owns(key.slot)) continue;
+    if (auto loaded = env.store().load_blocking(key); !loaded) return loaded;
   }
   return {};
 }
@@ -170,19 +171,19 @@ bool is_independent_of_data(std::string_view reply) {
 }
 
 // A large string counts only in a cluster, where it would delay the replication of other writes.
-bool transfers_large_value(ShardEngine& engine, const Request& request) {
+bool transfers_large_value(ShardEnv& env, const Request& request) {
   if (!request.spec->transfers_value) return false;
-  const storage::Entry* const entry = engine.store().find(request.keys[0]);
+  const storage::Entry* const entry = env.store().find(request.keys[0]);
   if (entry == nullptr) return false;
   // Moving a collection to another key is about this many times faster than copying it.
   constexpr size_t kMovedFaster = 16;
-  const bool moves = !engine.clustered() && request.spec->has(command_flag::kConstantTime);
+  const bool moves = !env.clustered() && request.spec->has(command_flag::kConstantTime);
   const size_t bytes_max =
-      engine.store().settings().large_collection_bytes * (moves ? kMovedFaster : 1);
+      env.store().settings().large_collection_bytes * (moves ? kMovedFaster : 1);
   const storage::Collection* const elements = entry->collection();
   const bool is_string =
       elements == nullptr || storage::type_of(entry->state()) == storage::ElementType::string;
-  if (is_string) return engine.clustered() && entry->memory_bytes() > bytes_max;
+  if (is_string) return env.clustered() && entry->memory_bytes() > bytes_max;
   return entry->memory_bytes() > bytes_max || elements->has_cold_segments();
 }
 

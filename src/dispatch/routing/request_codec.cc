@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "quorate/cluster/ring.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -73,7 +73,7 @@ void encode_request(const Request& request, std::string& out) {
 
 namespace {
 
-std::optional<Request> decode_with_slots(object::ByteReader& in, ShardEngine& engine,
+std::optional<Request> decode_with_slots(object::ByteReader& in, ShardEnv& env,
                                          std::vector<std::string_view>& args, KeySlots& slots) {
   const uint64_t db = in.varint();
   const uint8_t flags = in.byte();
@@ -86,10 +86,10 @@ std::optional<Request> decode_with_slots(object::ByteReader& in, ShardEngine& en
   }
   args.clear();
   for (uint64_t left = in.count(1); left > 0; --left) args.push_back(in.sized());
-  const bool here = db < engine.store().shape().databases;
+  const bool here = db < env.store().shape().databases;
   if (!in.ok() || args.empty() || !here) return std::nullopt;
   Request request;
-  request.spec = engine.commands().find(args);
+  request.spec = env.commands().find(args);
   request.args = args;
   request.db = static_cast<uint16_t>(db);
   request.protocol = (flags & kResp3) != 0 ? 3 : 2;
@@ -108,22 +108,22 @@ std::optional<Request> decode_with_slots(object::ByteReader& in, ShardEngine& en
 
 }  // namespace
 
-std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
+std::optional<Request> decode_request(object::ByteReader& in, ShardEnv& env,
                                       std::vector<std::string_view>& args) {
   KeySlots slots;
-  return decode_with_slots(in, engine, args, slots);
+  return decode_with_slots(in, env, args, slots);
 }
 
-object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db) {
-  return engine.placement().key(args[0], db);
+object::Key key_of_keyless_script(const ShardEnv& env, Args args, uint16_t db) {
+  return env.placement().key(args[0], db);
 }
 
 // The slots come from the sender, because this node may be at another stage of a colocation change.
-std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
+std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEnv& env,
                                             std::vector<std::string_view>& args,
                                             DecodedKeys& keys) {
   KeySlots slots;
-  auto request = decode_with_slots(in, engine, args, slots);
+  auto request = decode_with_slots(in, env, args, slots);
   KeyIndexes indexes;
   const bool keyed = request && request->spec->uses_data() && !request->spec->on_connection_shard &&
                      keys_of(*request->spec, args, indexes) &&
@@ -133,10 +133,10 @@ std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine&
     return request;
   }
   keys.clear();
-  if (indexes.empty()) keys.push_back(object::Key::of(args[0], request->db, engine.hash_seed()));
+  if (indexes.empty()) keys.push_back(object::Key::of(args[0], request->db, env.hash_seed()));
   for (size_t i = 0; i < indexes.size(); ++i) {
-    const uint16_t db = engine.database_of_key(*request->spec, args, i, request->db);
-    keys.push_back(object::Key::of(args[indexes[i]], db, engine.hash_seed()));
+    const uint16_t db = env.database_of_key(*request->spec, args, i, request->db);
+    keys.push_back(object::Key::of(args[indexes[i]], db, env.hash_seed()));
   }
   for (size_t i = 0; i < std::min(slots.size(), keys.size()); ++i) {
     if (keys[i].db == 0) keys[i].slot = slots[i];

@@ -116,14 +116,14 @@ bool is_of_earlier_configuration(const MemberList& members, const Setting& ballo
 // object's shard waits for their result.
 class Proposal : public std::enable_shared_from_this<Proposal> {
  public:
-  Proposal(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed)
-      : engine_(engine), kind_(kind), change_(std::move(change)), changed_(std::move(changed)) {}
+  Proposal(ShardEnv& env, TextKind kind, TextChange change, TextsChanged changed)
+      : env_(env), kind_(kind), change_(std::move(change)), changed_(std::move(changed)) {}
 
   void begin() {
-    const cluster::ClusterView& view = engine_.cluster().view();
+    const cluster::ClusterView& view = env_.cluster().view();
     if (responding_acceptors(view) < needed())
       return fail_without_majority(responding_acceptors(view));
-    attempt_began_us_ = engine_.loop().clock().monotonic_us();
+    attempt_began_us_ = env_.loop().clock().monotonic_us();
     self_ = view.self_id();
     configuration_ = view.configuration().version();
     place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
@@ -133,7 +133,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
  private:
   // Colocation rules always need a majority, because nodes that disagree on them would lose keys.
   ptrdiff_t needed() const {
-    const cluster::ClusterView& view = engine_.cluster().view();
+    const cluster::ClusterView& view = env_.cluster().view();
     return kind_ == TextKind::colocation ? majority_of_acceptors(view) : needed_acceptors(view);
   }
 
@@ -145,7 +145,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
       std::ranges::move(((*self).*prepare)(members), std::back_inserter(records));
       return records;
     };
-    change_settings(engine_, change, [self = shared_from_this(), phase](runtime::Status stored) {
+    change_settings(env_, change, [self = shared_from_this(), phase](runtime::Status stored) {
       if (stored) return self->ask_acceptors(phase);
       self->changed_(std::unexpected(std::move(stored.error())));
     });
@@ -192,12 +192,12 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     if (is_accept && (!changes_ || written_.empty())) return changed_(changes_);
     ProposalRequest request{phase, kind_, digest_, {ballot_}};
     if (is_accept) request.records.append_range(written_);
-    call_other_nodes(engine_, ProposalRequest::kService, wire::encode(request), kAcceptorTimeoutUs)
+    call_other_nodes(env_, ProposalRequest::kService, wire::encode(request), kAcceptorTimeoutUs)
         .then(std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
   }
 
   void count_responses(ProposalPhase phase, const NodeResponses& responses) {
-    const cluster::ClusterView& view = engine_.cluster().view();
+    const cluster::ClusterView& view = env_.cluster().view();
     const auto votes_of = [&](const object::NodeId& node) {
       const cluster::ClusterView::Place place = view.find(node);
       return place != cluster::ClusterView::kNobody && is_acceptor(view.member(place)) ? 1 : 0;
@@ -221,7 +221,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
 
   // Waits at least as long as the failed attempt took, so that the rival proposer can finish.
   void retry() {
-    const uint64_t now_us = engine_.loop().clock().monotonic_us();
+    const uint64_t now_us = env_.loop().clock().monotonic_us();
     if (now_us >= deadline_us_) {
       return fail(ErrorCode::try_again, "other nodes keep changing the cluster's definitions");
     }
@@ -229,9 +229,9 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     backoff_us_ = std::clamp(2 * backoff_us_,
                              std::max(kProposalBackoffUsMin, kBackoffAttemptsMin * attempt_us),
                              std::max(kProposalBackoffUsMax, kBackoffAttemptsMax * attempt_us));
-    const uint64_t delay_us = attempt_us + engine_.random().below(backoff_us_);
-    engine_.run_after(std::min(delay_us, deadline_us_ - now_us),
-                      [self = shared_from_this()] { self->begin(); });
+    const uint64_t delay_us = attempt_us + env_.random().below(backoff_us_);
+    env_.run_after(std::min(delay_us, deadline_us_ - now_us),
+                   [self = shared_from_this()] { self->begin(); });
   }
 
   void fail_without_majority(ptrdiff_t members) {
@@ -245,11 +245,11 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     changed_(runtime::fail(ErrorCode::uncertain, "the change may take effect: " + reason));
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const TextKind kind_;
   const TextChange change_;
   TextsChanged changed_;
-  const uint64_t deadline_us_ = engine_.loop().clock().monotonic_us() + kProposalTimeoutUs;
+  const uint64_t deadline_us_ = env_.loop().clock().monotonic_us() + kProposalTimeoutUs;
   uint64_t attempt_began_us_ = 0;
   uint64_t backoff_us_ = 0;
   object::NodeId self_{};
@@ -262,15 +262,15 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   Records written_;  // the change as stored here; from then on it may take effect
 };
 
-void serve_definitions(ShardEngine& engine, DefinitionsRead read,
+void serve_definitions(ShardEnv& env, DefinitionsRead read,
                        cluster::Responder<DefinitionsRead::Response> reply) {
-  const MemberList& definitions = engine.cluster().view().definitions();
+  const MemberList& definitions = env.cluster().view().definitions();
   if (definitions.digest() == read.digest) return reply({});
   reply({{std::from_range, definitions.settings() | std::views::values}});
 }
 
 // The acceptor's side of both phases. It fails the call if this node cannot store its vote.
-void serve_definitions(ShardEngine& engine, ProposalRequest request,
+void serve_definitions(ShardEnv& env, ProposalRequest request,
                        cluster::Responder<ProposalRequest::Response> reply) {
   const auto response = std::make_shared<ProposalRequest::Response>();
   auto vote = [response, request = std::move(request)](const MemberList& members) {
@@ -287,7 +287,7 @@ void serve_definitions(ShardEngine& engine, ProposalRequest request,
     }
     return records;
   };
-  change_settings(engine, std::move(vote), [reply, response](const runtime::Status& stored) {
+  change_settings(env, std::move(vote), [reply, response](const runtime::Status& stored) {
     if (!stored) return reply.refuse();
     reply(*response);
   });
@@ -304,10 +304,9 @@ void report_changed_users(const cluster::SharedTexts& changes, const std::string
 
 }  // namespace
 
-void commit_texts(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed) {
-  if (!engine.clustered())
-    return change_texts_here(engine, kind, std::move(change), std::move(changed));
-  std::make_shared<Proposal>(engine, kind, std::move(change), std::move(changed))->begin();
+void commit_texts(ShardEnv& env, TextKind kind, TextChange change, TextsChanged changed) {
+  if (!env.clustered()) return change_texts_here(env, kind, std::move(change), std::move(changed));
+  std::make_shared<Proposal>(env, kind, std::move(change), std::move(changed))->begin();
 }
 
 void commit_texts(CommandContext& context, TextKind kind, TextChange change, std::string reply) {
@@ -320,7 +319,7 @@ void commit_texts(CommandContext& context, TextKind kind, TextChange change, std
       writer.raw(reply);
     });
   };
-  commit_texts(context.engine, kind, std::move(change), std::move(changed));
+  commit_texts(context.env, kind, std::move(change), std::move(changed));
 }
 
 std::string error_reply_of(const runtime::Error& failure) {
@@ -331,8 +330,8 @@ bool has_definition_quorum(const cluster::ClusterView& view) {
   return responding_acceptors(view) >= needed_acceptors(view);
 }
 
-runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
-  const auto view = engine.shard_cluster()->view();
+runtime::Async<bool> fetch_definitions(ShardEnv& env) {
+  const auto view = env.shard_cluster()->view();
   const auto newest = std::make_shared<MemberList>(view->definitions());
   const DefinitionsRead request{newest->digest()};
   const runtime::Channel<bool> responses;
@@ -342,13 +341,14 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
       responses.sender()(true);
       continue;
     }
-    engine.shard_cluster()->calls().call(
-        member.id, request, cluster::CallTimeout::while_healthy(kAcceptorTimeoutUs),
-        [newest, count = responses.sender()](const auto& response) {
-          if (!response) return count(false);
-          for (const Setting& record : response->elements) newest->merge(record);
-          count(true);
-        });
+    env.shard_cluster()->calls().call(member.id, request,
+                                      cluster::CallTimeout::while_healthy(kAcceptorTimeoutUs),
+                                      [newest, count = responses.sender()](const auto& response) {
+                                        if (!response) return count(false);
+                                        for (const Setting& record : response->elements)
+                                          newest->merge(record);
+                                        count(true);
+                                      });
   }
   ptrdiff_t missing = needed_acceptors(*view);
   for (ptrdiff_t open = responding_acceptors(*view); missing > 0 && open >= missing; --open) {
@@ -359,16 +359,16 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
   if (texts.digest() == view->definitions().digest()) co_return missing == 0;
   Records records;
   for (const auto& [name, record] : texts.settings()) records.push_back(record);
-  runtime::Future<runtime::Status> storing(engine.loop());
-  change_settings(engine, [records](const auto&) { return records; }, storing.setter());
+  runtime::Future<runtime::Status> storing(env.loop());
+  change_settings(env, [records](const auto&) { return records; }, storing.setter());
   const runtime::Status stored = co_await storing;
   co_return missing == 0 && stored.has_value();
 }
 
-void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_shared_definitions(ShardEnv& env, cluster::PeerCalls& calls) {
   calls.serve<DefinitionsRead, ProposalRequest>(
-      [&engine](const object::NodeId&, auto request, auto reply) {
-        serve_definitions(engine, std::move(request), reply);
+      [&env](const object::NodeId&, auto request, auto reply) {
+        serve_definitions(env, std::move(request), reply);
       });
 }
 

@@ -11,7 +11,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
@@ -33,14 +33,13 @@ using Promises = std::vector<uint64_t>;
 
 using ShardPromises = runtime::Result<uint64_t>;
 
-Async<void> check_shard(ShardEngine& engine, object::SlotSet slots,
-                        coordinator::QuorumChoice quorums,
-                        ShardEngine::Continuation<ShardPromises> done) {
+Async<void> check_shard(ShardEnv& env, object::SlotSet slots, coordinator::QuorumChoice quorums,
+                        Continuation<ShardPromises> done) {
   constexpr uint64_t kIntentsTimeoutUs = 500'000;
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  coordinator::ShardCluster& cluster = *env.shard_cluster();
   const cluster::Quorum quorum = quorums.in(cluster.view()->quorum());
   if (quorum.read + quorum.write > quorum.replicas) {
-    const bool are_applied = co_await await_intents(engine, slots, kIntentsTimeoutUs);
+    const bool are_applied = co_await await_intents(env, slots, kIntentsTimeoutUs);
     if (!are_applied) {
       done(runtime::fail(ErrorCode::unsettled, std::string(coordinator::Admission::kUnsettled)));
       co_return;
@@ -51,12 +50,11 @@ Async<void> check_shard(ShardEngine& engine, object::SlotSet slots,
 }
 
 // Fails with the reason unless every shard has all keys of the slots.
-Async<runtime::Result<Promises>> check_settled(ShardEngine& engine, const Request& request,
+Async<runtime::Result<Promises>> check_settled(ShardEnv& env, const Request& request,
                                                const object::SlotSet& slots) {
   const runtime::Channel<std::vector<ShardPromises>> checked;
-  engine.on_every_shard_async<ShardPromises>(
-      [slots, quorums = request.quorums](ShardEngine& shard,
-                                         ShardEngine::Continuation<ShardPromises> done) {
+  env.on_every_shard_async<ShardPromises>(
+      [slots, quorums = request.quorums](ShardEnv& shard, Continuation<ShardPromises> done) {
         shard.coroutines().start(check_shard(shard, slots, quorums, std::move(done)));
       },
       checked.sender());
@@ -69,17 +67,17 @@ Async<runtime::Result<Promises>> check_settled(ShardEngine& engine, const Reques
   co_return promises;
 }
 
-bool needs_confirmation(ShardEngine& engine, const Request& request) {
-  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+bool needs_confirmation(ShardEnv& env, const Request& request) {
+  const cluster::ClusterView& view = *env.shard_cluster()->view();
   return view.may_discard_writes() && !request.spec->has(command_flag::kWrite) &&
          request.quorums.in(view.quorum()).read > 1;
 }
 
 // Returns whether this node has led the slots throughout a read.
-Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Promises before) {
+Async<bool> confirm_read(ShardEnv& env, const object::SlotSet& slots, Promises before) {
   const runtime::Channel<std::vector<bool>> confirmed;
-  engine.on_every_shard_async<bool>(
-      [slots, before](ShardEngine& shard, ShardEngine::Continuation<bool> done) {
+  env.on_every_shard_async<bool>(
+      [slots, before](ShardEnv& shard, Continuation<bool> done) {
         shard.shard_cluster()->confirm_read(slots, before[shard.shard()], std::move(done));
       },
       confirmed.sender());
@@ -87,17 +85,16 @@ Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Prom
   co_return !std::ranges::contains(all, false);
 }
 
-Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {
-  const runtime::Result<Promises> promises =
-      co_await check_settled(engine, request, *request.slots);
+Async<void> run_if_settled(DispatchEnv& env, const Request& request, OutputBuffer& part) {
+  const runtime::Result<Promises> promises = co_await check_settled(env, request, *request.slots);
   if (!promises) {
     ReplyWriter(part, request.protocol).error(error_text(promises.error()));
     co_return;
   }
-  const bool must_confirm = needs_confirmation(engine, request);
-  co_await engine.runner().run_to_end(request, part, nullptr);
+  const bool must_confirm = needs_confirmation(env, request);
+  co_await env.runner().run_to_end(request, part, nullptr);
   if (!must_confirm) co_return;
-  const bool is_confirmed = co_await confirm_read(engine, *request.slots, *promises);
+  const bool is_confirmed = co_await confirm_read(env, *request.slots, *promises);
   if (!is_confirmed) {
     part.clear();
     part.append(kNotLeader);
@@ -107,7 +104,7 @@ Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBu
 enum class Slots : uint8_t { any, settled };
 
 // The request is copied before the first suspension, so the caller need not keep its arguments.
-Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots, Slots required,
+Async<void> run_part(DispatchEnv& env, Request request, object::SlotSet slots, Slots required,
                      PartDone done) {
   RequestCopies copies;
   copies.add(request);
@@ -118,17 +115,17 @@ Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots
   // INFO (Gather::sums) does not wait until the slots are settled, because it must respond at once
   // also while the cluster is in trouble.
   if (required == Slots::settled && request.spec->gather != Gather::sums) {
-    co_await run_if_settled(engine, request, part);
+    co_await run_if_settled(env, request, part);
   } else {
-    co_await engine.runner().run_to_end(request, part, nullptr);
+    co_await env.runner().run_to_end(request, part, nullptr);
   }
-  co_await engine.await_commit();
+  co_await env.await_commit();
   done(part.view());
 }
 
-void run_for_settled_slots(ShardEngine& engine, const Request& request,
-                           const object::SlotSet& slots, PartDone done) {
-  engine.coroutines().start(run_part(engine, request, slots, Slots::settled, std::move(done)));
+void run_for_settled_slots(DispatchEnv& env, const Request& request, const object::SlotSet& slots,
+                           PartDone done) {
+  env.coroutines().start(run_part(env, request, slots, Slots::settled, std::move(done)));
 }
 
 void respond(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part) {
@@ -148,27 +145,27 @@ std::string encode_slot_request(const object::SlotSet& slots, const Request& req
   return body;
 }
 
-std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine) {
+std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEnv& env) {
   object::ByteReader in(body);
   const auto slots = object::SlotSet::decode(in);
   if (!slots) return nullptr;
   auto decoded = std::make_unique<SlotRequest>();
   decoded->slots = *slots;
-  const auto request = decode_request(in, engine, decoded->args);
+  const auto request = decode_request(in, env, decoded->args);
   if (!request || !in.finished() || request->spec->gather == Gather::none) return nullptr;
   if (slots->empty() && !request->spec->has(command_flag::kWrite)) return nullptr;
   decoded->request = *request;
   return decoded;
 }
 
-Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots, uint64_t timeout_us) {
-  const storage::IntentTable& intents = engine.store().elections().intents();
+Async<bool> await_intents(ShardEnv& env, const object::SlotSet& slots, uint64_t timeout_us) {
+  const storage::IntentTable& intents = env.store().elections().intents();
   std::vector<storage::RecordId> awaited;
   for (const auto& [id, record] : intents.all()) {
     const auto intent = slots.contains(id.slot) ? storage::Intent::decode(record) : std::nullopt;
     if (intent && !intent->batch.empty()) awaited.push_back(id);
   }
-  return engine.conditions().until(
+  return env.conditions().until(
       [&intents, awaited = std::move(awaited)]() mutable {
         while (!awaited.empty() && intents.find(awaited.back()).empty()) awaited.pop_back();
         return awaited.empty();
@@ -176,36 +173,36 @@ Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots, uin
       timeout_us);
 }
 
-void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
+void run_for_slots(DispatchEnv& env, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done) {
-  engine.coroutines().start(run_part(engine, request, slots, Slots::any, std::move(done)));
+  env.coroutines().start(run_part(env, request, slots, Slots::any, std::move(done)));
 }
 
-void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
+void request_for_slots(DispatchEnv& env, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done) {
   if (!node) {
     return run_for_settled_slots(
-        engine, request, slots,
+        env, request, slots,
         [done = std::move(done)](std::string_view part) mutable { done(part); });
   }
-  ++engine.statistics().forwarded_commands;
-  engine.shard_cluster()->calls().call(
+  ++env.statistics().forwarded_commands;
+  env.shard_cluster()->calls().call(
       *node, cluster::PeerService::slot_command, encode_slot_request(slots, request),
       cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
 }
 
-void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_slot_requests(DispatchEnv& env, cluster::PeerCalls& calls) {
   calls.serve(
       cluster::PeerService::slot_command,
-      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
-        const auto decoded = decode_slot_request(body, engine);
+      [&env](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+        const auto decoded = decode_slot_request(body, env);
         if (decoded == nullptr) return;
-        if (!engine.clustered() || !engine.shard_cluster()->view()->self_leads(decoded->slots)) {
+        if (!env.clustered() || !env.shard_cluster()->view()->self_leads(decoded->slots)) {
           return reply(kNotLeader);
         }
-        ++engine.statistics().peer_commands;
-        run_for_settled_slots(engine, decoded->request, decoded->slots,
+        ++env.statistics().peer_commands;
+        run_for_settled_slots(env, decoded->request, decoded->slots,
                               [reply, slots = decoded->slots.size()](std::string_view part) {
                                 respond(reply, slots, part);
                               });

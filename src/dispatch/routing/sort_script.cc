@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
@@ -115,11 +115,11 @@ bool stays_in(std::string_view pattern, const object::Key& key) {
 
 }  // namespace
 
-SortScript::SortScript(const Request& sort, const ShardEngine& engine) : request_(sort) {
+SortScript::SortScript(const Request& sort, const ShardEnv& env) : request_(sort) {
   // Every database other than 0 is a single slot, so its keys are always together.
   if (!is_sort(*sort.spec) || sort.db != 0 || sort.keys.empty()) [[likely]]
     return;
-  if (engine.shards() == 1 && !engine.clustered() && !engine.placement().is_changing()) return;
+  if (env.shards() == 1 && !env.clustered() && !env.placement().is_changing()) return;
   const Args args = sort.args;
   std::string_view by, order, alpha, offset = "0", count = "-1";
   std::vector<std::string_view> get;
@@ -155,7 +155,7 @@ SortScript::SortScript(const Request& sort, const ShardEngine& engine) : request
   for (const object::Key& key : sort.keys) args_.push_back(key.name);
   args_.insert(args_.end(), {by, order, alpha, offset, count});
   args_.insert(args_.end(), get.begin(), get.end());
-  request_.spec = engine.commands().find(args_);
+  request_.spec = env.commands().find(args_);
   request_.args = args_;
   request_.restricted_as = 0;  // a user who may use patterns may read all keys
 }

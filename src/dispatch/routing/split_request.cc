@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
@@ -42,8 +42,8 @@ bool SplitRequest::divides(const Request& request) {
                                       request.args.size();
 }
 
-bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request) {
-  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+bool SplitRequest::must_run_per_key(ShardEnv& env, const Request& request) {
+  const cluster::ClusterView& view = *env.shard_cluster()->view();
   const cluster::Quorum& quorum = view.quorum();
   const cluster::Quorum own = request.quorums.in(quorum);
   if (own.read < quorum.read || own.write < quorum.write) return true;
@@ -55,16 +55,16 @@ bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request)
   return needs_quorum_reads || std::ranges::any_of(request.keys, has_stand_ins);
 }
 
-bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, ErrorCode code) {
-  const auto& policies = engine.shard_cluster()->view()->conflict_policies();
+bool SplitRequest::may_retry(ShardEnv& env, const Request& request, ErrorCode code) {
+  const auto& policies = env.shard_cluster()->view()->conflict_policies();
   const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
   return asks_for_retry(code) ||
          (code == ErrorCode::no_quorum && std::ranges::any_of(request.keys, is_sloppy));
 }
 
-SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
+SplitRequest::SplitRequest(const ShardEnv& env, const Request& request,
                            std::shared_ptr<ReplySink> reply_sink)
-    : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
+    : request_(request), part_spec_(env.commands().find(Args(&request.spec->per_key, 1))) {
   QUORATE_ASSERT(part_spec_ != nullptr && divides(request));
   const Combine how = request.spec->combine;
   auto budget = reply_sink->budget();
@@ -74,7 +74,7 @@ SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
         for (const std::string& reply : replies) combined.add(reply);
         reply_sink->replied(std::move(combined).finish());
       });
-  if (how == Combine::array) parts_->limit(reply_bytes_max(engine), std::move(budget));
+  if (how == Combine::array) parts_->limit(reply_bytes_max(env), std::move(budget));
 }
 
 Request SplitRequest::part(size_t i) {

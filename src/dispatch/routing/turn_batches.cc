@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -14,14 +15,13 @@ constexpr size_t kSharedBytes = size_t{8} * 1024;
 
 }  // namespace
 
-const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
-                                                   const object::NodeId& peer) {
+const std::shared_ptr<BatchRun>& TurnBatches::open(DispatchEnv& env, const object::NodeId& peer) {
   if (!runs_.empty()) {
     const BatchRun& last = *runs_.back();
     const bool has_room = last.size() < kSharedRequests && last.encoded().size() < kSharedBytes;
     if (has_room && last.peer() == peer) return runs_.back();
   }
-  const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
+  const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(env));
   // Reserve more than the limits, because the last batch usually exceeds them.
   run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
   run->set_peer(peer);

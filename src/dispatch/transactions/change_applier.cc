@@ -8,7 +8,7 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/storage/store/portion_load.h"
 
 namespace quorate::redis {
@@ -37,14 +37,14 @@ runtime::Async<runtime::Status> ChangeApplier::decode() {
   }
   using Handles = runtime::Result<std::vector<object::ActorId>>;
   const runtime::Channel<Handles> interned;
-  engine_.shard_cluster()->replicator().access().intern(std::move(actors), interned.sender());
+  env_.shard_cluster()->replicator().access().intern(std::move(actors), interned.sender());
   const Handles handles = co_await interned;
   if (!handles) co_return std::unexpected(handles.error());
   co_return decode_batches(*handles);
 }
 
 runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> handles) {
-  const storage::ShardStore::Shape& shape = engine_.store().shape();
+  const storage::ShardStore::Shape& shape = env_.store().shape();
   std::vector<object::ActorId> all;
   all.reserve(actors_.size());
   for (const size_t actor : actors_) all.push_back(handles[actor]);
@@ -72,14 +72,14 @@ runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> h
 }
 
 runtime::Async<runtime::Status> ChangeApplier::load_flushed_keys() {
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   std::vector<uint16_t> retained;
   runtime::Status status;
   for (const object::OwnedChange& of : changes_) {
     if (!object::is_flush(of.change.kind) || !store.flusher().needs_keys(of.change)) continue;
     store.pins().retain(retained.emplace_back(of.change.slot));
     for (std::optional<uint64_t> from = 0; from && status;) {
-      const runtime::Future<runtime::Result<storage::Portion>> loaded(engine_.loop());
+      const runtime::Future<runtime::Result<storage::Portion>> loaded(env_.loop());
       storage::load_portion(store, of.change.slot, of.change.db, *from, loaded.setter());
       const runtime::Result<storage::Portion> portion = co_await loaded;
       if (portion) {
@@ -101,30 +101,30 @@ std::vector<uint16_t> ChangeApplier::slots() const {
 }
 
 void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&)>& is_locked) {
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   if (!store.write_refusal().empty()) return;
   for (const object::OwnedChange& of : changes_) {
     if (!is_locked(key_of(of.change, store.shape()))) continue;
     const uint64_t position = store.journal().end_position();
-    engine_.shard_cluster()->replicator().protect(of.change);
+    env_.shard_cluster()->replicator().protect(of.change);
     if (!store.merger().apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;
-    engine_.shard_cluster()->replica_reads().merged(of.change.slot);
+    env_.shard_cluster()->replica_reads().merged(of.change.slot);
   }
 }
 
 runtime::Status ChangeApplier::commit(uint64_t origin, Treatment treatment) {
-  return commit_changes(engine_, changes_, origin, treatment, [](uint16_t) { return true; });
+  return commit_changes(env_, changes_, origin, treatment, [](uint16_t) { return true; });
 }
 
-runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
+runtime::Status commit_changes(DispatchEnv& env, const std::deque<object::OwnedChange>& changes,
                                uint64_t origin, Treatment treatment,
                                const std::function<bool(uint16_t slot)>& is_selected) {
-  storage::ShardStore& store = engine.store();
+  storage::ShardStore& store = env.store();
   std::vector<object::Key> keys;
   runtime::Status status;
   bool has_flushed = false;
-  engine.shard_cluster()->replicator().set_treatment(treatment);
+  env.shard_cluster()->replicator().set_treatment(treatment);
   for (const object::OwnedChange& of : changes) {
     if (!is_selected(of.change.slot)) continue;
     status = store.preparer().commit(of.change);
@@ -136,15 +136,15 @@ runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::Own
       keys.push_back(key_of(of.change, store.shape()));
     }
   }
-  engine.shard_cluster()->replicator().set_treatment(Treatment::by_quorum);
+  env.shard_cluster()->replicator().set_treatment(Treatment::by_quorum);
   if (!status) return status;
-  if (has_flushed) engine.key_waits().wake_all();
+  if (has_flushed) env.key_waits().wake_all();
   for (const object::Key& key : keys) {
-    engine.key_waits().wake(key);
-    engine.tracking_feed().note(key, origin);
+    env.key_waits().wake(key);
+    env.tracking_feed().note(key, origin);
   }
-  if (engine.key_waits().ready()) {
-    engine.loop().post([&waits = engine.key_waits()] { waits.serve(); });
+  if (env.key_waits().ready()) {
+    env.loop().post([&waits = env.key_waits()] { waits.serve(); });
   }
   return {};
 }

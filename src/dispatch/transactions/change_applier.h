@@ -19,20 +19,20 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 using Treatment = coordinator::Replicator::Treatment;
 
 // Applies and replicates the changes of the selected slots, and notifies blocked and tracking
 // clients. `origin` is Request::origin. REQUIRES: the keys are in memory, and no other command uses
 // them in this turn.
-runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
+runtime::Status commit_changes(DispatchEnv& env, const std::deque<object::OwnedChange>& changes,
                                uint64_t origin, Treatment treatment,
                                const std::function<bool(uint16_t slot)>& is_selected);
 
 class ChangeApplier {
  public:
-  ChangeApplier(ShardEngine& engine, TransactionChanges changes)
-      : engine_(engine), slots_(std::move(changes)) {}
+  ChangeApplier(DispatchEnv& env, TransactionChanges changes)
+      : env_(env), slots_(std::move(changes)) {}
 
   // Decodes the changes, after it has mapped the actors in their dots (node ID and epoch) to this
   // shard's handles.
@@ -52,7 +52,7 @@ class ChangeApplier {
  private:
   runtime::Status decode_batches(std::span<const object::ActorId> handles);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const TransactionChanges slots_;
   std::vector<size_t> actors_;  // for each actor of each batch, its index among the handles
   std::deque<object::OwnedChange> changes_;

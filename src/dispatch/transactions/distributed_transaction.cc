@@ -6,6 +6,7 @@
 
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
@@ -27,13 +28,13 @@ bool is_query(const CommandSpec& spec) {
 
 }  // namespace
 
-void DistributedTransaction::start(ShardEngine& origin, const Request& request,
+void DistributedTransaction::start(DispatchEnv& origin, const Request& request,
                                    std::shared_ptr<ReplySink> sink, bool any_keys) {
   origin.coroutines().start(std::make_unique<DistributedTransaction>(
       origin, request, std::move(sink), any_keys, nullptr));
 }
 
-void DistributedTransaction::start_divisible(ShardEngine& origin, const Request& request,
+void DistributedTransaction::start_divisible(DispatchEnv& origin, const Request& request,
                                              std::shared_ptr<ReplySink> sink,
                                              RunPerKey run_per_key) {
   QUORATE_ASSERT(SplitRequest::divides(request));
@@ -41,7 +42,7 @@ void DistributedTransaction::start_divisible(ShardEngine& origin, const Request&
       origin, request, std::move(sink), false, std::move(run_per_key)));
 }
 
-bool DistributedTransaction::can_lock_for_read(ShardEngine& origin, const Request& request) {
+bool DistributedTransaction::can_lock_for_read(DispatchEnv& origin, const Request& request) {
   if (!origin.clustered()) return true;
   const cluster::ClusterView& view = *origin.shard_cluster()->view();
   const auto is_writable = [&](const object::Key& key) {
@@ -51,7 +52,7 @@ bool DistributedTransaction::can_lock_for_read(ShardEngine& origin, const Reques
          !SplitRequest::must_run_per_key(origin, request);
 }
 
-DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request request,
+DistributedTransaction::DistributedTransaction(DispatchEnv& origin, Request request,
                                                std::shared_ptr<ReplySink> sink, bool any_keys,
                                                RunPerKey run_per_key)
     : origin_(origin),

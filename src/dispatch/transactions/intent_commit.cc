@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/messages/outbox.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 #include "dispatch/transactions/replica_sync.h"
 #include "dispatch/transactions/step_requests.h"
@@ -21,7 +21,7 @@ using StepOutcome = TransactionParticipant::Outcome;
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
 constexpr uint64_t kCommitRetryUs = 20'000;
 
-uint64_t commit_clock_us(ShardEngine& origin) { return origin.loop().clock().latest_us(); }
+uint64_t commit_clock_us(ShardEnv& origin) { return origin.loop().clock().latest_us(); }
 
 std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except) {
   std::vector<uint16_t> slots;
@@ -47,7 +47,7 @@ const Parcel* choose_decider(const CommitPlan& plan, unsigned shard) {
   return decider;
 }
 
-Async<bool> call_branches(ShardEngine& origin, const CommitPlan& plan, const Parcel* except,
+Async<bool> call_branches(DispatchEnv& origin, const CommitPlan& plan, const Parcel* except,
                           const CommitRequest& request) {
   CommitRequests requests;
   for (const Parcel& branch : plan.branches) {
@@ -58,7 +58,7 @@ Async<bool> call_branches(ShardEngine& origin, const CommitPlan& plan, const Par
 
 // Repeats each request while its verdict is `advancing`. A participant responds at least once a
 // second while it writes a large value, so the usual timeout suffices.
-Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitRequests& requests) {
+Async<std::vector<CommitVerdict>> verdicts_of(DispatchEnv& origin, const CommitRequests& requests) {
   std::vector<CommitVerdict> verdicts(requests.size(), CommitVerdict::advancing);
   while (std::ranges::contains(verdicts, CommitVerdict::advancing)) {
     std::vector<StepRequest> steps;
@@ -78,7 +78,7 @@ Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitR
 // Sends the `decide` request. If its result is unknown, this asks the present leader of the
 // deciding slot until the timeout. After a failover, that node knows whether the decision has
 // survived.
-Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequest request) {
+Async<CommitVerdict> decide(DispatchEnv& origin, Destination decider, CommitRequest request) {
   if (!request.effects.empty() && origin.outbox().is_behind(decider.node)) {
     co_return CommitVerdict::aborted;
   }
@@ -98,14 +98,14 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
 
 // Tells the participants that have only read to release their locks, and does not wait for them. A
 // participant that misses the request asks for the outcome itself.
-void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest request) {
+void release_readers(DispatchEnv& origin, const CommitPlan& plan, CommitRequest request) {
   request.slots.clear();
   for (const Parcel& branch : plan.branches) {
     if (branch.changes.empty()) send_step(origin, request_to(branch.to, request));
   }
 }
 
-Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
+Async<bool> apply_until_timeout(DispatchEnv& origin, CommitRequest request) {
   for (uint64_t deadline_us = 0;;) {
     request.slots = co_await apply_intents(origin, request);
     if (request.slots.empty()) co_return true;
@@ -115,13 +115,13 @@ Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
   }
 }
 
-void forget_outcome(ShardEngine& origin, const CommitRequest& request) {
+void forget_outcome(DispatchEnv& origin, const CommitRequest& request) {
   send_step(origin, request_to(leader_of_slot(origin, request.deciding_slot), request));
 }
 
 // Erases the outcome once all groups have the applied changes on disk. Until then a power cut can
 // bring a group's intents back, and the group must still find the outcome.
-Async<void> forget_when_synced(ShardEngine& origin, CommitRequest request,
+Async<void> forget_when_synced(DispatchEnv& origin, CommitRequest request,
                                std::vector<uint16_t> groups) {
   co_await sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);
   forget_outcome(origin, request);
@@ -140,12 +140,12 @@ CommitVerdict verdict_in(const StepResponse& response) {
   return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::advancing);
 }
 
-Async<bool> call_participants(ShardEngine& origin, CommitRequests requests) {
+Async<bool> call_participants(DispatchEnv& origin, CommitRequests requests) {
   const std::vector<CommitVerdict> verdicts = co_await verdicts_of(origin, requests);
   co_return std::ranges::count(verdicts, CommitVerdict::done) == std::ssize(verdicts);
 }
 
-Async<StepOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
+Async<StepOutcome> commit_with_intents(DispatchEnv& origin, CommitPlan plan) {
   if (plan.has_large_values) {
     const bool has_spilled =
         co_await call_branches(origin, plan, nullptr, {CommitKind::spill, plan.commit});
@@ -189,7 +189,7 @@ Async<StepOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   co_return StepOutcome::done;
 }
 
-Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
+Async<CommitVerdict> inquire_outcome(DispatchEnv& origin, storage::CommitId commit,
                                      uint16_t deciding_slot) {
   const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
   const StepResponse response =
@@ -197,7 +197,7 @@ Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId comm
   co_return verdict_in(response);
 }
 
-Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {
+Async<std::vector<uint16_t>> apply_intents(DispatchEnv& origin, CommitRequest request) {
   CommitRequests parts;
   for (const uint16_t slot : std::exchange(request.slots, {})) {
     const Destination to = leader_of_slot(origin, slot);

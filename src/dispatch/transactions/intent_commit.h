@@ -15,6 +15,7 @@
 
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 #include "dispatch/transactions/step_requests.h"
@@ -76,18 +77,18 @@ CommitVerdict verdict_in(const StepResponse& response);
 
 // Runs all phases of the commit. Unless the result is `done`, the caller must end the branches,
 // which may still hold locks.
-runtime::Async<TransactionParticipant::Outcome> commit_with_intents(ShardEngine& origin,
+runtime::Async<TransactionParticipant::Outcome> commit_with_intents(DispatchEnv& origin,
                                                                     CommitPlan plan);
 // Sends the participants their requests in parallel, repeats those that are advancing, and returns
 // whether all are done.
 using CommitRequests = std::vector<std::pair<Destination, CommitRequest>>;
-runtime::Async<bool> call_participants(ShardEngine& origin, CommitRequests requests);
+runtime::Async<bool> call_participants(DispatchEnv& origin, CommitRequests requests);
 // Asks the present leader of the deciding slot for the outcome, without retries. That aborts the
 // transaction if it has not committed.
-runtime::Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
+runtime::Async<CommitVerdict> inquire_outcome(DispatchEnv& origin, storage::CommitId commit,
                                               uint16_t deciding_slot);
 // Makes the present leaders of the request's slots apply their intents. Returns the slots for which
 // that has failed.
-runtime::Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request);
+runtime::Async<std::vector<uint16_t>> apply_intents(DispatchEnv& origin, CommitRequest request);
 
 }  // namespace quorate::redis

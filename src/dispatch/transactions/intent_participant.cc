@@ -11,7 +11,7 @@
 #include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
@@ -24,7 +24,7 @@ namespace quorate::redis {
 using runtime::Async;
 
 const storage::IntentTable& IntentParticipant::intents() const {
-  return engine_.store().elections().intents();
+  return env_.store().elections().intents();
 }
 
 bool IntentParticipant::has_intent(uint16_t slot, const storage::CommitId& commit) const {
@@ -32,8 +32,8 @@ bool IntentParticipant::has_intent(uint16_t slot, const storage::CommitId& commi
 }
 
 bool IntentParticipant::is_valid(const CommitRequest& request) const {
-  const auto is_here = [this](uint16_t slot) { return engine_.store().shape().owns(slot); };
-  const auto exists = [this](uint16_t db) { return db < engine_.store().shape().databases; };
+  const auto is_here = [this](uint16_t slot) { return env_.store().shape().owns(slot); };
+  const auto exists = [this](uint16_t db) { return db < env_.store().shape().databases; };
   using Kind = CommitRequest::Kind;
   if (request.kind == Kind::apply || request.kind == Kind::flush) {
     return std::ranges::all_of(request.slots, is_here) &&
@@ -56,7 +56,7 @@ Async<void> IntentParticipant::serve(object::NodeId from, CommitRequest request,
     const auto handler = kHandlers.at(std::to_underlying(request.kind));
     const bool may_follow_messages = request.kind == Kind::inquire || !request.effects.empty();
     verdict = co_await (this->*handler)(std::move(request));
-    if (may_follow_messages && engine_.outbox().is_behind(from)) verdict = CommitVerdict::unknown;
+    if (may_follow_messages && env_.outbox().is_behind(from)) verdict = CommitVerdict::unknown;
   }
   const std::array<char, 2> response{0, static_cast<char>(verdict)};
   done({response.data(), response.size()});
@@ -85,21 +85,21 @@ void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef
   branch->prepared.clear();
   branch->committing_round.reset();
   branch->next_round = request.commit.round + 1;
-  if (request.locks == Locks::release) engine_.participant().end(request.commit.transaction);
+  if (request.locks == Locks::release) env_.participant().end(request.commit.transaction);
 }
 
 // Waits until the current turn has committed in each of these terms. With `appendfsync always` it
 // also waits until this node's own journal is on disk.
 Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<TermId> of) {
-  const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+  const coordinator::Replicator& replicator = env_.shard_cluster()->replicator();
   const uint64_t timed_out = replicator.write_quorum().turns_timed_out();
   std::deque<runtime::Future<bool>> commits;
   for (const TermId& term : of) {
-    terms().when_committed(term, commits.emplace_back(engine_.loop()).setter());
+    terms().when_committed(term, commits.emplace_back(env_.loop()).setter());
   }
-  if (engine_.scheduler().syncs_always() && engine_.store().write_refusal().empty()) {
-    engine_.scheduler().after_journal(
-        [set = commits.emplace_back(engine_.loop()).setter()] { set(true); });
+  if (env_.scheduler().syncs_always() && env_.store().write_refusal().empty()) {
+    env_.scheduler().after_journal(
+        [set = commits.emplace_back(env_.loop()).setter()] { set(true); });
   }
   for (const runtime::Future<bool>& commit : commits) {
     const bool has_committed = co_await commit;
@@ -107,8 +107,8 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
   }
   // Wait until the keyspace events of these changes are delivered. Another node may send the next
   // events for the same keys, which must not overtake them.
-  co_await engine_.effects().await_delivery();
-  const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
+  co_await env_.effects().await_delivery();
+  const cluster::Quorum& quorum = env_.shard_cluster()->view()->quorum();
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
                                replicator.write_quorum().turns_timed_out() != timed_out;
   co_return may_lack_copies ? Copies::majority : Copies::write_quorum;
@@ -120,7 +120,7 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitR
                                                                    std::vector<TermId> of,
                                                                    std::vector<uint16_t> slots) {
   if (slots.empty()) co_return co_await commit_turns(std::move(of));
-  Async<void> syncing = sync_replicas(engine_, request.commit, one_slot_per_group(engine_, slots),
+  Async<void> syncing = sync_replicas(env_, request.commit, one_slot_per_group(env_, slots),
                                       SyncedBy::majority_with_record);
   syncing.start();
   const Copies copies = co_await commit_turns(std::move(of));
@@ -129,14 +129,14 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitR
 }
 
 Async<CommitVerdict> IntentParticipant::sync(CommitRequest request) {
-  return sync_own_journal(engine_, std::move(request));
+  return sync_own_journal(env_, std::move(request));
 }
 
 // ---- large values and flushes
 
 Async<CommitVerdict> IntentParticipant::spill(CommitRequest request) {
   constexpr unsigned kPiecesPerRequest = 8;
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || !join_terms(*branch)) co_return CommitVerdict::aborted;
   const auto open = std::ranges::find(branch->spills, false, &ValueSpill::is_complete);
   if (open == branch->spills.end()) co_return CommitVerdict::done;
@@ -148,16 +148,16 @@ Async<CommitVerdict> IntentParticipant::spill(CommitRequest request) {
 }
 
 Async<CommitVerdict> IntentParticipant::flush(CommitRequest request) {
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || branch->committing_round) co_return CommitVerdict::aborted;
   object::SlotSet slots;
   for (const uint16_t slot : request.slots) slots.add(slot);
-  if (!engine_.shard_cluster()->admission().may_change(slots)) co_return CommitVerdict::aborted;
+  if (!env_.shard_cluster()->admission().may_change(slots)) co_return CommitVerdict::aborted;
   branch->flushed_slots.clear();
   slots.for_each([&](uint16_t slot) {
     branch->flushed_slots.push_back(slot);
     if (!branch->slot_set.insert(slot).second) return;
-    engine_.store().pins().retain(slot);
+    env_.store().pins().retain(slot);
     branch->slots.push_back(slot);
   });
   for (const uint16_t db : request.databases) branch->prepared.flush(db);
@@ -182,7 +182,7 @@ bool IntentParticipant::prepare_flushes(const CommitRequest& request, Transactio
   branch.prepared.add_flushes(slots);
   return std::ranges::none_of(branch.prepared.all(), [&](const object::OwnedChange& of) {
     return object::is_flush(of.change.kind) && is_selected(of.change.slot) &&
-           engine_.store().flusher().needs_keys(of.change);
+           env_.store().flusher().needs_keys(of.change);
   });
 }
 
@@ -192,13 +192,13 @@ bool IntentParticipant::prepare_flushes(const CommitRequest& request, Transactio
 // or by committing a turn. The transaction took all its locks before it sent this request. So if
 // every participant confirms, all locks were valid at the same time.
 Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || !branch->prepared.empty()) co_return CommitVerdict::aborted;
   if (runtime::mutant(runtime::Mutant::read_not_validated)) {
     end_commit(request, branch);
     co_return CommitVerdict::done;
   }
-  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  coordinator::Admission& admission = env_.shard_cluster()->admission();
   admission.on_requests_arrived();
   for (const uint16_t slot : branch->slots) {
     if (!branch->join_term(terms(), slot)) co_return CommitVerdict::aborted;
@@ -212,16 +212,16 @@ Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
 }
 
 Async<CommitVerdict> IntentParticipant::prepare(CommitRequest request) {
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   const bool is_prepared = co_await prepare_groups(request, branch, std::nullopt);
-  if (!is_prepared) engine_.participant().end(request.commit.transaction);
+  if (!is_prepared) env_.participant().end(request.commit.transaction);
   co_return is_prepared ? CommitVerdict::done : CommitVerdict::aborted;
 }
 
 Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef branch,
                                               std::optional<TermId> deciding) {
   if (!holds_locks(branch) || branch->committing_round || !join_terms(*branch) ||
-      !engine_.shard_cluster()->admission().rely_on(branch->slots)) {
+      !env_.shard_cluster()->admission().rely_on(branch->slots)) {
     co_return false;
   }
   // Refuse if this branch has the deciding slot but was not asked to decide, which means that the
@@ -233,7 +233,7 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
   // The deciding group normally need not commit a turn before the decision. It must if the branch
   // has large values, or if the cluster's writes are loose. An election could not discard the
   // decision while its keys had uncommitted loose changes.
-  if (deciding && branch->spills.empty() && engine_.shard_cluster()->view()->has_strict_writes()) {
+  if (deciding && branch->spills.empty() && env_.shard_cluster()->view()->has_strict_writes()) {
     std::erase(others, *deciding);
   }
   std::vector<uint16_t> synced;
@@ -275,7 +275,7 @@ bool IntentParticipant::write_intents(const CommitRequest& request, TransactionB
     if (runtime::mutant(runtime::Mutant::intent_not_replicated)) {
       std::string update;
       storage::IntentTable::add_update({slot, request.commit}, intent.encode(), update);
-      engine_.store().elections().update_intents(update);
+      env_.store().elections().update_intents(update);
     } else {
       terms().write({slot, request.commit}, intent.encode());
     }
@@ -292,7 +292,7 @@ bool IntentParticipant::write_intents(const CommitRequest& request, TransactionB
 // ---- decide
 
 Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   const std::optional<TermId> term = terms().term_of(request.deciding_slot);
   bool is_prepared =
       term && holds_locks(branch) && (!branch->prepared.empty() || !request.effects.empty());
@@ -301,9 +301,9 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   }
   const auto decides = [&](uint16_t slot) { return terms().term_of(slot) == term; };
   if (!is_prepared || !holds_locks(branch) || !terms().serves(*term) ||
-      !engine_.store().write_refusal().empty() || !prepare_flushes(request, *branch, decides) ||
-      !DecisionEffects::attach(engine_, request.deciding_slot, request.effects)) {
-    engine_.participant().end(request.commit.transaction);
+      !env_.store().write_refusal().empty() || !prepare_flushes(request, *branch, decides) ||
+      !DecisionEffects::attach(env_, env_.effects(), request.deciding_slot, request.effects)) {
+    env_.participant().end(request.commit.transaction);
     co_return CommitVerdict::aborted;
   }
 
@@ -312,7 +312,7 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   if (request.syncs) synced.push_back(request.deciding_slot);
   const Copies copies = co_await commit_records(request, {*term}, std::move(synced));
   if (!status || copies == Copies::too_few) {
-    engine_.participant().end(request.commit.transaction);
+    env_.participant().end(request.commit.transaction);
     co_return CommitVerdict::unknown;
   }
 
@@ -331,10 +331,9 @@ runtime::Status IntentParticipant::commit_decision(const CommitRequest& request,
   const std::optional<TermId> term = terms().term_of(request.deciding_slot);
   terms().write({request.deciding_slot, request.commit},
                 storage::TransactionOutcome{request.slots}.encode());
-  const Treatment treatment = engine_.shard_cluster()->view()->has_strict_writes()
-                                  ? Treatment::by_quorum
-                                  : Treatment::strict;
-  return commit_changes(engine_, branch.prepared.all(), branch.origin, treatment,
+  const Treatment treatment =
+      env_.shard_cluster()->view()->has_strict_writes() ? Treatment::by_quorum : Treatment::strict;
+  return commit_changes(env_, branch.prepared.all(), branch.origin, treatment,
                         [&](uint16_t slot) { return terms().term_of(slot) == term; });
 }
 
@@ -360,7 +359,7 @@ Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
   if (!applying_.insert(commit).second) {
     if (spills_.intents_of(commit, request.slots).empty()) co_return CommitVerdict::unknown;
     constexpr uint64_t kPollUs = 20'000;
-    co_await runtime::delay(engine_.loop(), kPollUs);
+    co_await runtime::delay(env_.loop(), kPollUs);
     co_return CommitVerdict::advancing;
   }
   const CommitVerdict verdict = co_await apply_once(std::move(request));
@@ -370,8 +369,8 @@ Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
 
 Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   const std::optional<std::vector<TermId>> served = terms_of(request.slots);
-  if (!served || !engine_.store().write_refusal().empty()) co_return CommitVerdict::unknown;
-  BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!served || !env_.store().write_refusal().empty()) co_return CommitVerdict::unknown;
+  BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
   runtime::Status status;
   // The branch's own changes are used if it has prepared all requested slots and no flush.
@@ -410,7 +409,7 @@ runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
   for (const uint16_t slot : request.slots) {
     if (has_intent(slot, request.commit)) slots.add(slot);
   }
-  return commit_changes(engine_, branch.prepared.all(), branch.origin, Treatment::loose,
+  return commit_changes(env_, branch.prepared.all(), branch.origin, Treatment::loose,
                         [&](uint16_t slot) { return slots.contains(slot); });
 }
 
@@ -423,13 +422,13 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
     if (intent && !intent->batch.empty()) changes.push_back({slot, std::string(intent->batch)});
   }
   if (changes.empty()) co_return runtime::Status();
-  ChangeApplier applier(engine_, std::move(changes));
+  ChangeApplier applier(env_, std::move(changes));
   runtime::Status status = co_await applier.decode();
   if (status) {
     status = co_await applier.load_flushed_keys();
   }
   for (const object::Key& key : applier.keys()) {
-    if (status) status = engine_.store().load_blocking(key);
+    if (status) status = env_.store().load_blocking(key);
   }
   if (!status) co_return status;
   if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
@@ -450,13 +449,13 @@ Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
   const std::optional<std::vector<TermId>> served = terms_of(slots);
   if (!served) co_return CommitVerdict::unknown;
   const bool has_committed = !intents().find({request.deciding_slot, request.commit}).empty();
-  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!has_committed && branch != nullptr && branch->next_round <= request.commit.round) {
-    engine_.participant().end(request.commit.transaction);
+    env_.participant().end(request.commit.transaction);
   }
   if (!served->empty() && terms().serves(served->front())) terms().confirm(request.deciding_slot);
   std::vector<uint16_t> synced;
-  if (has_committed && may_need_syncs(engine_)) synced = slots;
+  if (has_committed && may_need_syncs(env_)) synced = slots;
   const Copies copies = co_await commit_records(request, *served, std::move(synced));
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   co_return has_committed ? CommitVerdict::committed : CommitVerdict::aborted;

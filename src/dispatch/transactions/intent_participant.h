@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "quorate/coordinator/election/terms.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 #include "dispatch/transactions/intent_commit.h"
@@ -33,8 +34,8 @@ namespace quorate::redis {
 
 class IntentParticipant {
  public:
-  // REQUIRES: the engine has a cluster, and outlives this object.
-  explicit IntentParticipant(ShardEngine& engine) : engine_(engine), spills_(engine) {}
+  // REQUIRES: the shard has a cluster, and outlives this object.
+  explicit IntentParticipant(DispatchEnv& env) : env_(env), spills_(env) {}
 
   runtime::Async<void> serve(object::NodeId from, CommitRequest request,
                              TransactionParticipant::Done done);
@@ -48,9 +49,9 @@ class IntentParticipant {
   // How many replicas have stored the awaited turns.
   enum class Copies : uint8_t { too_few, majority, write_quorum };
 
-  coordinator::Terms& terms() const { return engine_.shard_cluster()->terms(); }
+  coordinator::Terms& terms() const { return env_.shard_cluster()->terms(); }
   const storage::IntentTable& intents() const;
-  bool has_elections() const { return engine_.shard_cluster()->view()->has_elections(); }
+  bool has_elections() const { return env_.shard_cluster()->view()->has_elections(); }
   bool is_valid(const CommitRequest& request) const;
   bool holds_locks(const BranchRef& branch) const;
   static bool suffices(Copies copies, const TransactionBranch& branch);
@@ -83,7 +84,7 @@ class IntentParticipant {
 
   runtime::Async<CommitVerdict> apply_once(CommitRequest request);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   SpillApplier spills_;
   std::set<storage::CommitId> applying_;
 };

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 
@@ -18,15 +18,15 @@ constexpr uint64_t kForgottenIntentUs = 5'000'000;
 }  // namespace
 
 const storage::IntentTable& IntentRecovery::intents() const {
-  return engine_.store().elections().intents();
+  return env_.store().elections().intents();
 }
 
 bool IntentRecovery::leads(uint16_t slot) const {
-  return engine_.shard_cluster()->terms().term_of(slot).has_value();
+  return env_.shard_cluster()->terms().term_of(slot).has_value();
 }
 
 bool IntentRecovery::has_branch(const storage::CommitId& commit) const {
-  const auto branch = engine_.participant().find_branch(commit.transaction);
+  const auto branch = env_.participant().find_branch(commit.transaction);
   return branch != nullptr && branch->committing_round == commit.round;
 }
 
@@ -36,7 +36,7 @@ bool IntentRecovery::has_orphans() const {
     if (!leads(id.slot)) return false;
     if (storage::role_of(id) == storage::RecordRole::spill_owner) {
       return storage::replaced_key(id, of.second) &&
-             engine_.participant().find_branch(id.commit.transaction) == nullptr;
+             env_.participant().find_branch(id.commit.transaction) == nullptr;
     }
     return !has_branch(storage::commit_of(id)) && storage::Intent::decode(of.second);
   });
@@ -52,7 +52,7 @@ std::vector<storage::RecordId> IntentRecovery::records_of(const storage::CommitI
 }
 
 bool IntentRecovery::is_abandoned(const storage::RecordId& owner) const {
-  const auto branch = engine_.participant().find_branch(owner.commit.transaction);
+  const auto branch = env_.participant().find_branch(owner.commit.transaction);
   return branch == nullptr && !abandoning_.contains(owner) &&
          intents().find(storage::with_role(owner, storage::RecordRole::spill_intent)).empty();
 }
@@ -64,7 +64,7 @@ runtime::Async<void> IntentRecovery::abandon(storage::RecordId owner) {
 }
 
 void IntentRecovery::check() {
-  const uint64_t now_us = engine_.loop().clock().monotonic_us();
+  const uint64_t now_us = env_.loop().clock().monotonic_us();
   std::map<storage::CommitId, Commit> commits;
   std::vector<std::pair<storage::CommitId, uint16_t>> due;
   std::vector<storage::RecordId> abandoned;
@@ -79,7 +79,7 @@ void IntentRecovery::check() {
     const auto intent = storage::Intent::decode(record);
     uint64_t delay_us = kOutcomeKeptUs;
     if (intent) delay_us = leads(id.slot) ? 0 : kForgottenIntentUs;
-    if (is_owner && !engine_.clustered()) delay_us = 0;  // Records lock no keys on a lone node.
+    if (is_owner && !env_.clustered()) delay_us = 0;  // Records lock no keys on a lone node.
     if (now_us < commit.since_us + delay_us) continue;
     if (is_owner) {
       if (is_abandoned(id)) abandoned.push_back(id);
@@ -90,19 +90,18 @@ void IntentRecovery::check() {
   }
   commits_ = std::move(commits);
   for (const auto& [commit, deciding_slot] : due) {
-    engine_.coroutines().start(resolve(commit, deciding_slot));
+    env_.coroutines().start(resolve(commit, deciding_slot));
   }
-  for (const storage::RecordId& owner : abandoned) engine_.coroutines().start(abandon(owner));
+  for (const storage::RecordId& owner : abandoned) env_.coroutines().start(abandon(owner));
 }
 
 // Asks for the outcome, and then completes the commit or erases its records. A committed
 // transaction also reads as `aborted` once its outcome is erased. Erasing is right then too,
 // because all its intents were applied before that.
 runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
-  const CommitVerdict verdict = co_await inquire_outcome(engine_, commit, deciding_slot);
+  const CommitVerdict verdict = co_await inquire_outcome(env_, commit, deciding_slot);
   if (verdict == CommitVerdict::aborted) {
-    for (const storage::RecordId& id : records_of(commit))
-      engine_.shard_cluster()->terms().erase(id);
+    for (const storage::RecordId& id : records_of(commit)) env_.shard_cluster()->terms().erase(id);
   } else if (verdict == CommitVerdict::committed) {
     co_await complete(commit, deciding_slot);
   }
@@ -113,7 +112,7 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
 // node. After kOutcomeKeptUs the leader of the deciding slot also has the other groups apply
 // theirs, and erases the outcome.
 runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};
   const storage::RecordId id{deciding_slot, commit};
   for (const storage::RecordId& record : records_of(commit)) {
@@ -129,15 +128,15 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
   const auto outcome = storage::TransactionOutcome::decode(intents().find(id));
   const auto known = commits_.find(commit);
   if (!outcome || !cluster.view()->self_leads(deciding_slot) || known == commits_.end() ||
-      engine_.loop().clock().monotonic_us() < known->second.since_us + kOutcomeKeptUs) {
+      env_.loop().clock().monotonic_us() < known->second.since_us + kOutcomeKeptUs) {
     co_return;
   }
   request.slots = outcome->slots;
-  std::vector<uint16_t> groups = one_slot_per_group(engine_, request.slots);
-  const std::vector<uint16_t> failed = co_await apply_intents(engine_, std::move(request));
+  std::vector<uint16_t> groups = one_slot_per_group(env_, request.slots);
+  const std::vector<uint16_t> failed = co_await apply_intents(env_, std::move(request));
   if (!failed.empty()) co_return;
-  if (groups.size() > 1 && may_need_syncs(engine_)) {
-    co_await sync_replicas(engine_, commit, std::move(groups), SyncedBy::all_replicas);
+  if (groups.size() > 1 && may_need_syncs(env_)) {
+    co_await sync_replicas(env_, commit, std::move(groups), SyncedBy::all_replicas);
   }
   cluster.terms().erase(id);
 }

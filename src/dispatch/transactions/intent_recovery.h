@@ -18,6 +18,7 @@
 #include <set>
 #include <vector>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 #include "quorate/storage/store/consensus/intent_table.h"
 
@@ -28,8 +29,8 @@ namespace quorate::redis {
 class IntentRecovery {
  public:
   // REQUIRES: both outlive it.
-  IntentRecovery(ShardEngine& engine, IntentParticipant& participant)
-      : engine_(engine), participant_(participant) {}
+  IntentRecovery(DispatchEnv& env, IntentParticipant& participant)
+      : env_(env), participant_(participant) {}
 
   // Starts the recovery of each record that has waited long enough. Call it regularly while there
   // are records.
@@ -53,7 +54,7 @@ class IntentRecovery {
   runtime::Async<void> resolve(storage::CommitId commit, uint16_t deciding_slot);
   runtime::Async<void> complete(storage::CommitId commit, uint16_t deciding_slot);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   IntentParticipant& participant_;
   std::map<storage::CommitId, Commit> commits_;
   std::set<storage::RecordId> abandoning_;

@@ -4,13 +4,14 @@
 #include <utility>
 
 #include "quorate/dispatch/transactions/distributed_transaction.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 
-KeyLock::KeyLock(ShardEngine& origin, const Request& request, Crash crash)
+KeyLock::KeyLock(DispatchEnv& origin, const Request& request, Crash crash)
     : origin_(origin),
       name_(request.keys[0].name),
       key_(request.keys[0]),
@@ -74,8 +75,8 @@ KeyLock::Reply KeyLock::run_unlocked(Args args) {
   co_return co_await reply;
 }
 
-size_t piece_bytes(ShardEngine& engine) {
-  return std::max<size_t>(engine.store().settings().large_collection_bytes / 4, 1);
+size_t piece_bytes(ShardEnv& env) {
+  return std::max<size_t>(env.store().settings().large_collection_bytes / 4, 1);
 }
 
 }  // namespace quorate::redis

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/glob.h"
 
@@ -42,7 +43,7 @@ struct KeyFilter {
 
 class KeyspaceRead {
  public:
-  KeyspaceRead(ShardEngine& origin, const Request& request, PreparedKeys& keys)
+  KeyspaceRead(DispatchEnv& origin, const Request& request, PreparedKeys& keys)
       : origin_(origin),
         request_(request),
         changed_(keys.of(request.db)),
@@ -177,7 +178,7 @@ class KeyspaceRead {
     reply_.bulk(names[origin_.random().below(names.size())]);
   }
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   const Request& request_;
   const PreparedKeys::ByName& changed_;
   const bool is_flushed_;
@@ -187,13 +188,13 @@ class KeyspaceRead {
 
 }  // namespace
 
-bool can_read_keyspace(const ShardEngine& origin, const CommandSpec& spec) {
+bool can_read_keyspace(const ShardEnv& origin, const CommandSpec& spec) {
   constexpr std::array kReads{Gather::sum, Gather::elements, Gather::pages, Gather::pick};
   return std::ranges::contains(kReads, spec.gather) &&
          origin.cluster().view().data_format() >= cluster::kTransactionFormat;
 }
 
-Async<std::string> read_keyspace(ShardEngine& origin, TransactionCoordinator& transaction,
+Async<std::string> read_keyspace(DispatchEnv& origin, TransactionCoordinator& transaction,
                                  const Request& request) {
   PreparedKeys* const changed = co_await transaction.prepared_keys();
   if (changed == nullptr) co_return std::string(kNothingDone);

@@ -53,10 +53,10 @@ std::vector<std::vector<size_t>> remote_positions(const Request& command,
 }
 
 // Returns a request with the options of `parent` and these arguments and keys, which it views.
-Request derived_request(const ShardEngine& engine, const Request& parent, Args args,
+Request derived_request(const ShardEnv& env, const Request& parent, Args args,
                         std::span<const object::Key> keys) {
   Request request = parent;
-  request.spec = engine.commands().find(args);
+  request.spec = env.commands().find(args);
   request.args = args;
   request.keys = keys;
   request.db = keys[0].db;

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 #include "dispatch/transactions/step_requests.h"
 
@@ -19,7 +19,7 @@ constexpr uint64_t kDeliveryPauseUs = 20'000, kDeliveryPauseMaxUs = 1'000'000;
 constexpr uint64_t kChangeDeliveryTimeoutUs = 5'000'000;
 
 // Groups the changes by the shards and nodes that lead their slots now.
-std::vector<Parcel> route_changes(ShardEngine& origin, TransactionChanges changes) {
+std::vector<Parcel> route_changes(ShardEnv& origin, TransactionChanges changes) {
   std::vector<Parcel> parcels;
   for (coordinator::SlotChanges& slot_changes : changes) {
     const Destination to = leader_of_slot(origin, slot_changes.slot);
@@ -32,7 +32,7 @@ std::vector<Parcel> route_changes(ShardEngine& origin, TransactionChanges change
 
 // Releases the locks of the participants that have only read, and returns their worst outcome. A
 // participant refuses if its reads may be stale.
-Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan& plan) {
+Async<StepOutcome> end_unchanged_branches(DispatchEnv& origin, const CommitPlan& plan) {
   std::vector<StepRequest> steps;
   for (const Parcel& branch : plan.branches) {
     if (branch.changes.empty()) steps.push_back({branch.to, end_step(plan.commit.transaction)});
@@ -43,14 +43,14 @@ Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan&
   co_return worst;
 }
 
-void end_branches(ShardEngine& origin, const CommitPlan& plan) {
+void end_branches(DispatchEnv& origin, const CommitPlan& plan) {
   for (const Parcel& branch : plan.branches) {
     send_step(origin, {branch.to, end_step(plan.commit.transaction)});
   }
 }
 
 // Whether a slot with prepared changes has a new leader, which may have used its keys.
-bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
+bool has_slot_moved(ShardEnv& origin, const CommitPlan& plan) {
   return std::ranges::any_of(plan.branches, [&](const Parcel& branch) {
     return std::ranges::any_of(branch.changes, [&](const coordinator::SlotChanges& of) {
       return leader_of_slot(origin, of.slot) != branch.to;
@@ -66,7 +66,7 @@ bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
 // node.
 class ChangeDelivery {
  public:
-  ChangeDelivery(ShardEngine& origin, CommitPlan plan, ChangesApplied applied)
+  ChangeDelivery(DispatchEnv& origin, CommitPlan plan, ChangesApplied applied)
       : origin_(origin), plan_(std::move(plan)), applied_(std::move(applied)) {}
 
   Async<void> run() {
@@ -111,7 +111,7 @@ class ChangeDelivery {
     if (applied_) std::exchange(applied_, nullptr)(uncertain);
   }
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   CommitPlan plan_;
   ChangesApplied applied_;  // null once it has been called
   const uint64_t deadline_us_ = origin_.loop().clock().monotonic_us() + kChangeDeliveryTimeoutUs;
@@ -119,14 +119,14 @@ class ChangeDelivery {
   bool uncertain_ = false;
 };
 
-void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionChanges changes,
+void deliver_changes(DispatchEnv& origin, uint64_t transaction_id, TransactionChanges changes,
                      ChangesApplied applied) {
   CommitPlan plan{{transaction_id, 0}, Locks::release, route_changes(origin, std::move(changes))};
   origin.coroutines().start(
       std::make_unique<ChangeDelivery>(origin, std::move(plan), std::move(applied)));
 }
 
-Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may_abort) {
+Async<StepOutcome> commit_loosely(DispatchEnv& origin, CommitPlan plan, bool may_abort) {
   const uint64_t transaction_id = plan.commit.transaction;
   if (plan.locks == Locks::release) {
     const StepOutcome outcome = co_await end_unchanged_branches(origin, plan);

@@ -11,6 +11,7 @@
 
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -18,7 +19,7 @@ namespace quorate::redis {
 // `may_abort` is false after an effect that cannot be undone. The changes are then delivered even
 // if their slots have new leaders. After `refused` the caller must release the participants' locks.
 // After `uncertain` the delivery may still be going on.
-runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
+runtime::Async<TransactionParticipant::Outcome> commit_loosely(DispatchEnv& origin, CommitPlan plan,
                                                                bool may_abort);
 
 // This is called once: when all changes are applied, or when a participant still refuses them after
@@ -26,7 +27,7 @@ runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& orig
 // enough nodes yet.
 using ChangesApplied = std::move_only_function<void(bool uncertain)>;
 // Makes the present leaders of the slots apply the changes of a committed transaction.
-void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionChanges changes,
+void deliver_changes(DispatchEnv& origin, uint64_t transaction_id, TransactionChanges changes,
                      ChangesApplied applied);
 
 }  // namespace quorate::redis

@@ -8,8 +8,8 @@
 
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/transactions/distributed_transaction.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
@@ -23,7 +23,7 @@ constexpr uint64_t kOptimisticTimeoutUs = 5'000'000;
 constexpr uint64_t kOptimisticRetryUs = 20'000;
 
 // Runs on the shard of the keys, and posts the result to the origin.
-runtime::Async<void> read_for_origin(ShardEngine& shard, VersionedReads reads,
+runtime::Async<void> read_for_origin(DispatchEnv& shard, VersionedReads reads,
                                      runtime::Loop& origin,
                                      runtime::Channel<ReadResult>::Sender send) {
   const ReadResult result = co_await read_versioned(shard, std::move(reads));
@@ -36,7 +36,7 @@ using runtime::Async;
 
 class OptimisticRead {
  public:
-  OptimisticRead(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
+  OptimisticRead(DispatchEnv& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                  RunPerKey run_per_key)
       : origin_(origin), sink_(std::move(sink)), run_per_key_(std::move(run_per_key)) {
     request_.add(request);
@@ -108,8 +108,8 @@ class OptimisticRead {
     for (unsigned shard = 0; shard < shards.size(); ++shard) {
       if (shards[shard].keys.empty()) continue;
       ++pending;
-      origin_.engine(shard).run_or_post([reads = std::move(shards[shard]), &origin = origin_.loop(),
-                                         send = results.sender()](ShardEngine& there) mutable {
+      origin_.handle(shard).run_or_post([reads = std::move(shards[shard]), &origin = origin_.loop(),
+                                         send = results.sender()](DispatchEnv& there) mutable {
         there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
       });
     }
@@ -140,14 +140,14 @@ class OptimisticRead {
     sink_->replied("-" + std::string(kReplyTooLarge) + "\r\n");
   }
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   RequestCopies request_;
   const std::shared_ptr<ReplySink> sink_;
   const RunPerKey run_per_key_;
   std::vector<KeyRead> keys_;
 };
 
-void start_optimistic_read(ShardEngine& origin, const Request& request,
+void start_optimistic_read(DispatchEnv& origin, const Request& request,
                            std::shared_ptr<ReplySink> sink, RunPerKey run_per_key) {
   QUORATE_ASSERT(!request.spec->may_write() && SplitRequest::divides(request));
   origin.coroutines().start(

@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/transactions/shared_transactions.h"
@@ -33,7 +34,7 @@ bool may_join_read_prefix(const Request& request) {
 // The prefix ends with the first key whose version has changed. The first reply was true in the
 // first round, those with unchanged versions between the two rounds, and the changed key's new
 // reply in the second round. So the reads appear to have run in the order of their requests.
-PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests) {
+PrefixReplies read_prefix(DispatchEnv& origin, std::span<const Request> requests) {
   std::vector<KeyRead> keys;
   keys.reserve(requests.size());
   VersionedReads reads{requests.front()};
@@ -57,7 +58,7 @@ PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests
   co_return replies;
 }
 
-PrefixReplies commit_prefix(ShardEngine& origin, std::span<const Request> requests,
+PrefixReplies commit_prefix(DispatchEnv& origin, std::span<const Request> requests,
                             std::shared_ptr<ReplyBudget> budget) {
   return origin.participant().shared().run_prefix(requests, std::move(budget));
 }

@@ -16,26 +16,26 @@
 namespace quorate::redis {
 namespace {
 
-void write_partial_value_record(ShardEngine& engine, const storage::RecordId& id,
+void write_partial_value_record(ShardEnv& env, const storage::RecordId& id,
                                 const std::string& record) {
-  coordinator::Terms& terms = engine.shard_cluster()->terms();
+  coordinator::Terms& terms = env.shard_cluster()->terms();
   if (terms.term_of(id.slot)) return terms.write(id, record);
   std::string update;
   storage::IntentTable::add_update(id, record, update);
-  engine.store().elections().update_intents(update);
+  env.store().elections().update_intents(update);
 }
 
 }  // namespace
 
 // Each piece writes the marker key again, because an eviction may have removed it.
-void track_partial_value(ShardEngine& engine, BatchRun& run, uint64_t transaction_id) {
-  if (is_error(run.reply(0)) || engine.cluster().view().data_format() < cluster::kTransactionFormat)
+void track_partial_value(ShardEnv& env, BatchRun& run, uint64_t transaction_id) {
+  if (is_error(run.reply(0)) || env.cluster().view().data_format() < cluster::kTransactionFormat)
     return;
-  storage::ShardStore& store = engine.store();
+  storage::ShardStore& store = env.store();
   const Request& request = run.request(0);
   const object::Key& key = request.keys[0];
   const std::string name = fmt::format("{}{:x}", kSpillKeyPrefix, transaction_id);
-  const object::Key marker = object::Key::in_slot(key.slot, name, key.db, engine.hash_seed());
+  const object::Key marker = object::Key::in_slot(key.slot, name, key.db, env.hash_seed());
   if (request.spec->code != CommandCode::dyn_restore || same_name(request.args[4], "LAST")) {
     if (storage::is_visible(store.find(marker))) store.remove(marker, store.find(marker));
     return;
@@ -43,7 +43,7 @@ void track_partial_value(ShardEngine& engine, BatchRun& run, uint64_t transactio
   const storage::RecordId id = storage::spill_owner_id(key.slot, {transaction_id, 0}, 0);
   if (store.elections().intents().find(id).empty()) {
     const storage::Intent owner{key.slot, {{key.db, name}, {key.db, key.name}}, {}};
-    write_partial_value_record(engine, id, owner.encode());
+    write_partial_value_record(env, id, owner.encode());
   }
   store.put_element(marker, store.find(marker), ValueSpill::piece_id(0), {.payload = "1"});
 }

@@ -14,13 +14,13 @@
 #include <cstdint>
 
 #include "quorate/dispatch/routing/batch_run.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 // Call it right after `run` has written a piece of the key or removed the key, so that both
-// replicate together. REQUIRES: the transaction has locked the key, and the engine has a
+// replicate together. REQUIRES: the transaction has locked the key, and the shard has a
 // ShardCluster.
-void track_partial_value(ShardEngine& engine, BatchRun& run, uint64_t transaction_id);
+void track_partial_value(ShardEnv& env, BatchRun& run, uint64_t transaction_id);
 
 }  // namespace quorate::redis

@@ -4,6 +4,8 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <vector>
 
+#include "quorate/engine/dispatch_env.h"
+
 #include "dispatch/transactions/step_requests.h"
 #include "dispatch/transactions/transaction_branch.h"
 
@@ -40,7 +42,7 @@ struct KeysResponse {
 
 }  // namespace
 
-runtime::Async<std::optional<uint64_t>> PreparedKeys::fetch(ShardEngine& origin,
+runtime::Async<std::optional<uint64_t>> PreparedKeys::fetch(DispatchEnv& origin,
                                                             Destination participant,
                                                             uint64_t transaction_id,
                                                             uint64_t listed) {
@@ -63,8 +65,8 @@ runtime::Async<std::optional<uint64_t>> PreparedKeys::fetch(ShardEngine& origin,
   co_return listed;
 }
 
-PreparedView::PreparedView(ShardEngine& engine, uint64_t transaction_id, uint16_t db)
-    : branch_(transaction_id == 0 ? nullptr : engine.participant().find_branch(transaction_id)),
+PreparedView::PreparedView(DispatchEnv& env, uint64_t transaction_id, uint16_t db)
+    : branch_(transaction_id == 0 ? nullptr : env.participant().find_branch(transaction_id)),
       db_(db) {
   if (branch_ == nullptr) return;
   for (const object::OwnedChange& of : branch_->prepared.all()) {
@@ -85,12 +87,12 @@ void PreparedView::read(const SlotAndName& key, const std::function<void()>& rea
   branch_->prepared.end();
 }
 
-std::string list_prepared_keys(ShardEngine& engine, std::string_view bytes) {
+std::string list_prepared_keys(DispatchEnv& env, std::string_view bytes) {
   const auto [transaction_id, begin] = wire::decode<KeysRequest>(bytes).value_or(KeysRequest());
-  const auto branch = engine.participant().find_branch(transaction_id);
+  const auto branch = env.participant().find_branch(transaction_id);
   if (branch == nullptr || begin > branch->prepared.all().size()) return {};
 
-  storage::ShardStore& store = engine.store();
+  storage::ShardStore& store = env.store();
   const size_t changes = branch->prepared.all().size();
   const size_t end = std::min(changes, begin + kListedChangesMax);
   std::vector<std::pair<object::Key, std::optional<PreparedKey::Version>>> keys;
@@ -100,7 +102,7 @@ std::string list_prepared_keys(ShardEngine& engine, std::string_view bytes) {
   };
   for (size_t i = begin; i < end; ++i) {
     const object::Change& change = branch->prepared.all()[i].change;
-    list(object::Key::in_slot(change.slot, change.key, change.db, engine.hash_seed()));
+    list(object::Key::in_slot(change.slot, change.key, change.db, env.hash_seed()));
   }
   for (const ValueSpill& spill : branch->spills)
     list(spill.key());  // Its changes are not recorded.

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "quorate/cluster/node_id.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/recovery/commit_records.h"
@@ -35,27 +35,27 @@ struct RecordProbe {
 
 void RecoveredTransactions::serve(cluster::PeerCalls& calls) {
   calls.serve<RecordProbe>([this](const object::NodeId&, RecordProbe probe, auto reply) {
-    const bool has_record = engine_.store().commit_records().all().contains(probe.transaction_id);
+    const bool has_record = env_.store().commit_records().all().contains(probe.transaction_id);
     reply({has_record ? kHasRecordResponse : ""});
   });
 }
 
-bool RecoveredTransactions::empty() const { return engine_.store().commit_records().all().empty(); }
+bool RecoveredTransactions::empty() const { return env_.store().commit_records().all().empty(); }
 
 void RecoveredTransactions::complete() {
-  const storage::CommitRecords& saved = engine_.store().commit_records();
+  const storage::CommitRecords& saved = env_.store().commit_records();
   if (!saved.recovering() || std::exchange(has_begun_, true)) return;
   const auto transactions = saved.all() | std::views::keys | std::ranges::to<std::vector>();
   unapplied_ = transactions.size() + 1;
   for (const uint64_t transaction_id : transactions) {
-    engine_.coroutines().start(complete_one(transaction_id));
+    env_.coroutines().start(complete_one(transaction_id));
   }
   count_applied();
 }
 
 // The record is kept until the delivery is certain, so that another restart repeats it.
 runtime::Async<void> RecoveredTransactions::complete_one(uint64_t transaction_id) {
-  storage::CommitRecords& saved = engine_.store().commit_records();
+  storage::CommitRecords& saved = env_.store().commit_records();
   const storage::CommitRecord record = saved.all().at(transaction_id);
   object::ByteReader in(record.body);
   const object::NodeId origin = cluster::read_node_id(in);
@@ -70,21 +70,21 @@ runtime::Async<void> RecoveredTransactions::complete_one(uint64_t transaction_id
   }
   count_applied();
   while (is_due) {
-    runtime::Future<bool> is_uncertain(engine_.loop());
-    deliver_changes(engine_, transaction_id, changes, is_uncertain.setter());
+    runtime::Future<bool> is_uncertain(env_.loop());
+    deliver_changes(env_, transaction_id, changes, is_uncertain.setter());
     is_due = co_await is_uncertain;
-    if (is_due) co_await runtime::delay(engine_.loop(), kRecordRetryUs);
+    if (is_due) co_await runtime::delay(env_.loop(), kRecordRetryUs);
   }
   saved.erase(transaction_id);
 }
 
 runtime::Async<bool> RecoveredTransactions::may_have_committed(object::NodeId origin,
                                                                uint64_t transaction_id) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  const runtime::Clock& clock = engine_.loop().clock();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
+  const runtime::Clock& clock = env_.loop().clock();
   const uint64_t deadline_us = clock.monotonic_us() + kRecordPatienceUs;
   while (origin != cluster.view()->self_id() && clock.monotonic_us() < deadline_us) {
-    runtime::Future<std::optional<bool>> probe(engine_.loop());
+    runtime::Future<std::optional<bool>> probe(env_.loop());
     cluster.calls().call(
         origin, RecordProbe{transaction_id}, kRecordRetryUs,
         [set = probe.setter()](const auto& response) {
@@ -92,18 +92,18 @@ runtime::Async<bool> RecoveredTransactions::may_have_committed(object::NodeId or
         });
     const std::optional<bool> has_record = co_await probe;
     if (has_record) co_return *has_record;
-    co_await runtime::delay(engine_.loop(), kRecordRetryUs);
+    co_await runtime::delay(env_.loop(), kRecordRetryUs);
   }
   co_return true;
 }
 
 // Applies the changes to this shard's replicas, without sending them to other nodes.
 runtime::Async<void> RecoveredTransactions::apply_here(TransactionChanges changes) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const auto view = cluster.view();
   for (const coordinator::SlotChanges& of : changes) {
-    if (!engine_.store().shape().owns(of.slot) || !view->holds(of.slot, view->self())) continue;
-    runtime::Future<bool> applied(engine_.loop());
+    if (!env_.store().shape().owns(of.slot) || !view->holds(of.slot, view->self())) continue;
+    runtime::Future<bool> applied(env_.loop());
     cluster.replicator().access().apply(view->self_id(), of.batch,
                                         [set = applied.setter()](auto...) { set(true); });
     co_await applied;
@@ -112,7 +112,7 @@ runtime::Async<void> RecoveredTransactions::apply_here(TransactionChanges change
 
 // The shard takes part in elections again once its keys have the changes of all records.
 void RecoveredTransactions::count_applied() {
-  if (--unapplied_ == 0) engine_.store().commit_records().end_recovery();
+  if (--unapplied_ == 0) env_.store().commit_records().end_recovery();
 }
 
 }  // namespace quorate::redis

@@ -21,13 +21,13 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 class RecoveredTransactions {
  public:
-  explicit RecoveredTransactions(ShardEngine& engine) : engine_(engine) {}
+  explicit RecoveredTransactions(DispatchEnv& env) : env_(env) {}
 
-  // Serves the requests of other nodes. REQUIRES: the engine and `calls` outlive this object.
+  // Serves the requests of other nodes. REQUIRES: the ShardEnv and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
   bool empty() const;
   // Begins to complete the transactions, unless that has begun. REQUIRES: the shard's cluster has a
@@ -40,7 +40,7 @@ class RecoveredTransactions {
   runtime::Async<void> apply_here(TransactionChanges changes);
   void count_applied();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   bool has_begun_ = false;
   size_t unapplied_ = 0;  // the records whose changes the keys here may still lack
 };

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/step_requests.h"
@@ -19,47 +19,47 @@ constexpr uint64_t kReplicaSyncTimeoutUs = 2'000'000;
 // The index of a slot, and whether one of its replicas has synced the record.
 using SyncResult = std::pair<size_t, bool>;
 
-runtime::Async<void> call_replica(ShardEngine& engine, StepRequest request, size_t index,
+runtime::Async<void> call_replica(DispatchEnv& env, StepRequest request, size_t index,
                                   runtime::Channel<SyncResult>::Sender send) {
-  const StepResponse response = co_await call_step(engine, std::move(request));
+  const StepResponse response = co_await call_step(env, std::move(request));
   send(SyncResult(index, verdict_in(response) == CommitVerdict::done));
 }
 
 }  // namespace
 
-bool may_need_syncs(ShardEngine& engine) {
-  return engine.store().shape().is_persistent && !engine.scheduler().syncs_always() &&
-         engine.shard_cluster()->view()->data_format() >= cluster::kTransactionFormat;
+bool may_need_syncs(ShardEnv& env) {
+  return env.store().shape().is_persistent && !env.scheduler().syncs_always() &&
+         env.shard_cluster()->view()->data_format() >= cluster::kTransactionFormat;
 }
 
-std::vector<uint16_t> one_slot_per_group(ShardEngine& engine, std::span<const uint16_t> slots) {
-  const cluster::SlotGroups& groups = engine.shard_cluster()->view()->groups();
+std::vector<uint16_t> one_slot_per_group(ShardEnv& env, std::span<const uint16_t> slots) {
+  const cluster::SlotGroups& groups = env.shard_cluster()->view()->groups();
   std::set<std::pair<cluster::GroupId, unsigned>> seen;
   std::vector<uint16_t> firsts;
   for (const uint16_t slot : slots) {
-    if (seen.emplace(groups.of(slot).id, engine.scheduler().shard_of(slot)).second)
+    if (seen.emplace(groups.of(slot).id, env.scheduler().shard_of(slot)).second)
       firsts.push_back(slot);
   }
   return firsts;
 }
 
-runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit,
+runtime::Async<void> sync_replicas(DispatchEnv& env, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted) {
   struct Awaited {
     size_t responses = 0, records = 0;
   };
-  const auto view = engine.shard_cluster()->view();
+  const auto view = env.shard_cluster()->view();
   const runtime::Channel<SyncResult> results;
   std::vector<Awaited> awaited;
   for (const uint16_t slot : slots) {
     CommitRequest sync{CommitRequest::Kind::sync, commit, slot};
     if (wanted == SyncedBy::majority_with_record) sync.slots = {slot};
     for (const cluster::ClusterView::Place place : view->replicas(slot)) {
-      StepRequest request = request_to({{}, engine.scheduler().shard_of(slot)}, sync);
+      StepRequest request = request_to({{}, env.scheduler().shard_of(slot)}, sync);
       if (place != view->self()) request.to.node = view->member(place).id;
       request.timeout = cluster::CallTimeout::while_healthy(kReplicaSyncTimeoutUs);
-      engine.coroutines().start(
-          call_replica(engine, std::move(request), awaited.size(), results.sender()));
+      env.coroutines().start(
+          call_replica(env, std::move(request), awaited.size(), results.sender()));
     }
     const size_t replicas = view->replicas(slot).size();
     awaited.push_back({replicas, replicas / 2 + 1});
@@ -75,17 +75,17 @@ runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit
 
 // It first waits briefly for the record, because the request may arrive before the record has been
 // replicated to this node.
-runtime::Async<CommitVerdict> sync_own_journal(ShardEngine& engine, CommitRequest request) {
-  const storage::IntentTable& intents = engine.store().elections().intents();
+runtime::Async<CommitVerdict> sync_own_journal(ShardEnv& env, CommitRequest request) {
+  const storage::IntentTable& intents = env.store().elections().intents();
   const storage::RecordId id{request.deciding_slot, request.commit};
   bool has_record = false;
   if (!request.slots.empty()) {
-    auto arriving = engine.conditions().until([&intents, id] { return !intents.find(id).empty(); },
-                                              kRecordArrivalUs);
+    auto arriving = env.conditions().until([&intents, id] { return !intents.find(id).empty(); },
+                                           kRecordArrivalUs);
     has_record = co_await arriving;
   }
   const runtime::Signal synced;
-  engine.scheduler().when_synced(synced.sender());
+  env.scheduler().when_synced(synced.sender());
   co_await synced;
   co_return has_record ? CommitVerdict::done : CommitVerdict::unknown;
 }

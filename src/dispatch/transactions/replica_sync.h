@@ -10,6 +10,7 @@
 #include <span>
 #include <vector>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 #include "dispatch/transactions/intent_commit.h"
@@ -18,9 +19,9 @@ namespace quorate::redis {
 
 // Whether commits need these fsyncs, because the journal is on disk but not synced for every write,
 // and whether all members support them.
-bool may_need_syncs(ShardEngine& engine);
+bool may_need_syncs(ShardEnv& env);
 // Returns the first of the slots in each group.
-std::vector<uint16_t> one_slot_per_group(ShardEngine& engine, std::span<const uint16_t> slots);
+std::vector<uint16_t> one_slot_per_group(ShardEnv& env, std::span<const uint16_t> slots);
 
 enum class SyncedBy : uint8_t {
   // For each slot, a majority of its replicas has the transaction's record of that slot on disk.
@@ -32,10 +33,10 @@ enum class SyncedBy : uint8_t {
 // Waits until the slots' replicas have synced as `wanted` says. It never fails: if too few replicas
 // confirm the record, it ends once all have responded or timed out. These include the leader, which
 // has the record.
-runtime::Async<void> sync_replicas(ShardEngine& engine, storage::CommitId commit,
+runtime::Async<void> sync_replicas(DispatchEnv& env, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted);
 // Syncs this replica's journal for sync_replicas(). The verdict is `done` if that journal has the
 // record.
-runtime::Async<CommitVerdict> sync_own_journal(ShardEngine& engine, CommitRequest request);
+runtime::Async<CommitVerdict> sync_own_journal(ShardEnv& env, CommitRequest request);
 
 }  // namespace quorate::redis

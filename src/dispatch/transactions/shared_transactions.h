@@ -20,7 +20,7 @@
 
 #include "quorate/dispatch/transactions/ordered_prefix.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
@@ -28,11 +28,11 @@ class SharedTransactions {
  public:
   using Reply = std::optional<std::string>;
 
-  explicit SharedTransactions(ShardEngine& origin) : origin_(origin) {}
+  explicit SharedTransactions(DispatchEnv& origin) : origin_(origin) {}
 
   // Returns the reply, or nothing if the request has had no effect and must run as a transaction of
   // its own. REQUIRES: the request stays valid until the coroutine ends, and
-  // ShardEngine::coroutines() owns the caller.
+  // ShardEnv::coroutines() owns the caller.
   runtime::Async<Reply> run(const Request& request);
   // See commit_prefix().
   PrefixReplies run_prefix(std::span<const Request> requests, std::shared_ptr<ReplyBudget> budget);
@@ -52,7 +52,7 @@ class SharedTransactions {
   runtime::Async<void> run_and_commit(Shared& shared);
   void end(const Shared& shared);
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   std::deque<Part*> waiting_;
   boost::unordered_flat_map<uint64_t, Shared*> users_;  // by Key::id()
   size_t prefix_bytes_ = 0;  // of the requests of all prefixes that have not ended

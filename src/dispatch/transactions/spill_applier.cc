@@ -5,7 +5,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/command_runner.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/value_spill.h"
@@ -22,7 +22,7 @@ using runtime::Async;
 
 std::vector<storage::RecordId> SpillApplier::intents_of(const storage::CommitId& commit,
                                                         const std::vector<uint16_t>& slots) const {
-  const storage::IntentTable::Records& all = engine_.store().elections().intents().all();
+  const storage::IntentTable::Records& all = env_.store().elections().intents().all();
   std::vector<storage::RecordId> ids;
   for (const uint16_t slot : slots) {
     const auto first = storage::with_role({slot, commit}, storage::RecordRole::spill_intent);
@@ -36,28 +36,28 @@ std::vector<storage::RecordId> SpillApplier::intents_of(const storage::CommitId&
 }
 
 std::optional<SpillApplier::Names> SpillApplier::names_in(const storage::RecordId& id) const {
-  const auto intent = storage::Intent::decode(engine_.store().elections().intents().find(id));
+  const auto intent = storage::Intent::decode(env_.store().elections().intents().find(id));
   if (!intent || intent->keys.empty()) return std::nullopt;
   const auto& [db, spill] = intent->keys.front();
-  if (db >= engine_.store().shape().databases) return std::nullopt;
+  if (db >= env_.store().shape().databases) return std::nullopt;
   return Names{db, std::string(spill), std::string(intent->keys.back().second)};
 }
 
 object::Key SpillApplier::key_of(uint16_t slot, uint16_t db, std::string_view name) const {
-  return object::Key::in_slot(slot, name, db, engine_.hash_seed());
+  return object::Key::in_slot(slot, name, db, env_.hash_seed());
 }
 
 // This node must lead the slot, unless there are no elections, as on a node that has become a lone
 // one.
 bool SpillApplier::may_change(uint16_t slot) const {
-  return engine_.store().write_refusal().empty() &&
-         (terms().term_of(slot) || !engine_.shard_cluster()->view()->has_elections());
+  return env_.store().write_refusal().empty() &&
+         (terms().term_of(slot) || !env_.shard_cluster()->view()->has_elections());
 }
 
 Async<bool> SpillApplier::load(object::Key key) {
-  if (!engine_.store().needs_load(key)) co_return true;
+  if (!env_.store().needs_load(key)) co_return true;
   const runtime::Channel<runtime::Status> loaded;
-  engine_.store().load(key, loaded.sender());
+  env_.store().load(key, loaded.sender());
   const runtime::Status status = co_await loaded;
   co_return status.has_value();
 }
@@ -65,11 +65,11 @@ Async<bool> SpillApplier::load(object::Key key) {
 Async<bool> SpillApplier::commit_turn(uint16_t slot) {
   const std::optional<coordinator::TermId> term = terms().term_of(slot);
   if (!term) {
-    co_await engine_.await_commit();
+    co_await env_.await_commit();
     co_return may_change(slot);
   }
   terms().confirm(slot);
-  const runtime::Future<bool> committed(engine_.loop());
+  const runtime::Future<bool> committed(env_.loop());
   terms().when_committed(*term, committed.setter());
   co_return co_await committed;
 }
@@ -78,10 +78,10 @@ Async<CommitVerdict> SpillApplier::apply(storage::RecordId intent) {
   const std::optional<Names> names = names_in(intent);
   CommitVerdict verdict = CommitVerdict::done;
   if (names) {
-    engine_.store().pins().retain(intent.slot);
+    env_.store().pins().retain(intent.slot);
     verdict = co_await add_pieces(intent, key_of(intent.slot, names->db, names->spill),
                                   key_of(intent.slot, names->db, names->target));
-    engine_.store().pins().release(intent.slot);
+    env_.store().pins().release(intent.slot);
   }
   if (verdict != CommitVerdict::advancing) progress_.erase(intent);
   if (verdict != CommitVerdict::done) co_return verdict;
@@ -97,13 +97,13 @@ Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::
     const bool is_loaded = co_await load(key);
     if (!is_loaded) co_return CommitVerdict::unknown;
   }
-  const runtime::Clock& clock = engine_.loop().clock();
+  const runtime::Clock& clock = env_.loop().clock();
   const uint64_t end_us = clock.monotonic_us() + kApplySliceUs;
   for (bool has_more = true; has_more;) {
     if (clock.monotonic_us() > end_us) co_return CommitVerdict::advancing;
     if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
-    if (engine_.store().backlogged()) {
-      co_await runtime::delay(engine_.loop(), kBacklogPauseUs);
+    if (env_.store().backlogged()) {
+      co_await runtime::delay(env_.loop(), kBacklogPauseUs);
       if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
     }
     Progress& progress = progress_[intent];
@@ -116,15 +116,15 @@ Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::
     const bool has_committed = co_await commit_turn(intent.slot);
     if (!has_committed) co_return CommitVerdict::unknown;
   }
-  engine_.tracking_feed().note(target, 0);
-  engine_.key_waits().wake(target);
-  engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+  env_.tracking_feed().note(target, 0);
+  env_.key_waits().wake(target);
+  env_.loop().post([&waits = env_.key_waits()] { waits.serve(); });
   co_return CommitVerdict::done;
 }
 
 bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const object::Key& target) {
-  storage::ShardStore& store = engine_.store();
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  storage::ShardStore& store = env_.store();
+  coordinator::KeySpace& space = env_.scheduler().keys();
   const coordinator::KeyRef pieces = space.open(spill, coordinator::KeySpace::Touch::no);
   if (!pieces.exists || pieces.type() != storage::ElementType::list) return false;
   const bool is_last = number + 1 >= space.size(pieces);
@@ -134,7 +134,7 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
   if (storage::Entry* const old = store.find(target); number == 0 && storage::is_visible(old))
     store.remove(target, old);
   ValueSpill::add_piece(space, piece, target);
-  engine_.runner().discard_events();
+  env_.runner().discard_events();
   if (is_last) store.remove(spill, store.find(spill));
   return !is_last;
 }
@@ -142,8 +142,8 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
 // The keys are loaded synchronously, so that no client of a lone node sees the partial value first.
 // A locked key is left alone, because on a lone node only the lock shows that its restore goes on.
 bool SpillApplier::remove_partial_value(const object::Key& marker, const object::Key& key) {
-  storage::ShardStore& store = engine_.store();
-  if (engine_.scheduler().lock_table().kept(key) || !store.load_blocking(marker)) return false;
+  storage::ShardStore& store = env_.store();
+  if (env_.scheduler().lock_table().kept(key) || !store.load_blocking(marker)) return false;
   if (!storage::is_visible(store.find(marker))) return true;
   if (!may_change(key.slot) || !store.load_blocking(key)) return false;
   if (storage::is_visible(store.find(key))) store.remove(key, store.find(key));
@@ -152,7 +152,7 @@ bool SpillApplier::remove_partial_value(const object::Key& marker, const object:
 
 Async<void> SpillApplier::abandon(storage::RecordId owner) {
   if (const std::optional<Names> names = names_in(owner)) {
-    storage::ShardStore& store = engine_.store();
+    storage::ShardStore& store = env_.store();
     const object::Key spill = key_of(owner.slot, names->db, names->spill);
     const object::Key target = key_of(owner.slot, names->db, names->target);
     if (target.name != spill.name && !remove_partial_value(spill, target)) co_return;

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "quorate/coordinator/election/terms.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 
@@ -25,8 +26,8 @@ namespace quorate::redis {
 
 class SpillApplier {
  public:
-  // REQUIRES: the engine has a cluster, and outlives this object.
-  explicit SpillApplier(ShardEngine& engine) : engine_(engine) {}
+  // REQUIRES: the shard has a cluster, and outlives this object.
+  explicit SpillApplier(DispatchEnv& env) : env_(env) {}
 
   // Returns the ids of the commit's spill intents in these slots.
   std::vector<storage::RecordId> intents_of(const storage::CommitId& commit,
@@ -53,7 +54,7 @@ class SpillApplier {
     uint64_t pieces = 0;
   };
 
-  coordinator::Terms& terms() const { return engine_.shard_cluster()->terms(); }
+  coordinator::Terms& terms() const { return env_.shard_cluster()->terms(); }
   std::optional<Names> names_in(const storage::RecordId& id) const;
   object::Key key_of(uint16_t slot, uint16_t db, std::string_view name) const;
   bool may_change(uint16_t slot) const;
@@ -66,7 +67,7 @@ class SpillApplier {
   bool add_piece(uint64_t number, const object::Key& spill, const object::Key& target);
   runtime::Async<bool> commit_turn(uint16_t slot);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   std::map<storage::RecordId, Progress> progress_;
 };
 

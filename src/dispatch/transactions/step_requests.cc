@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {
@@ -31,7 +31,7 @@ StepResponse decode_step_response(cluster::PeerCalls::Response bytes) {
 // Each shard has its own link to the same shard of another node, so the step travels through the
 // local shard with the participant's number. That shard owns objects of the origin only through
 // `responded`, which is posted back to the origin.
-void dispatch_step(ShardEngine& origin, StepRequest request,
+void dispatch_step(DispatchEnv& origin, StepRequest request,
                    std::move_only_function<void(StepResponse)> responded) {
   auto respond = [&loop = origin.loop(),
                   responded = std::move(responded)](cluster::PeerCalls::Response bytes) mutable {
@@ -39,8 +39,8 @@ void dispatch_step(ShardEngine& origin, StepRequest request,
       responded(std::move(response));
     });
   };
-  const ShardHandle shard = origin.engine(request.to.shard);
-  auto send = [step = std::move(request), respond = std::move(respond)](ShardEngine& via) mutable {
+  const ShardHandle shard = origin.handle(request.to.shard);
+  auto send = [step = std::move(request), respond = std::move(respond)](DispatchEnv& via) mutable {
     if (!step.to.node) {
       const object::NodeId& self = via.shard_cluster()->view()->self_id();
       return via.participant().handle(step.service, self, step.body, std::move(respond));
@@ -53,7 +53,7 @@ void dispatch_step(ShardEngine& origin, StepRequest request,
 
 }  // namespace
 
-Destination leader_of_slot(ShardEngine& origin, uint16_t slot) {
+Destination leader_of_slot(ShardEnv& origin, uint16_t slot) {
   return {origin.shard_cluster()->route(slot, coordinator::Access::change),
           origin.scheduler().shard_of(slot)};
 }
@@ -76,11 +76,11 @@ std::string commit_step(uint64_t transaction_id, const TransactionChanges& chang
   return step;
 }
 
-void send_step(ShardEngine& origin, StepRequest request) {
+void send_step(DispatchEnv& origin, StepRequest request) {
   dispatch_step(origin, std::move(request), [](const StepResponse&) {});
 }
 
-runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request) {
+runtime::Async<StepResponse> call_step(DispatchEnv& origin, StepRequest request) {
   const runtime::Channel<StepResponse> response;
   // A request to a node that is already unreachable fails at once. Calls are cancelled only at the
   // moment when a node is found to have failed, so a later one would wait for its whole timeout.
@@ -94,7 +94,7 @@ runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request)
   co_return co_await response;
 }
 
-runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
+runtime::Async<std::vector<StepResponse>> send_steps(DispatchEnv& origin,
                                                      std::vector<StepRequest> requests) {
   std::vector<runtime::Async<StepResponse>> calls;
   calls.reserve(requests.size());

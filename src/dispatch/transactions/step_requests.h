@@ -9,6 +9,7 @@
 
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -25,14 +26,14 @@ using StepResponse = TransactionParticipant::Response;
 
 // The coroutine resumes on the thread of `origin`, in a task of its own. A request that cannot be
 // delivered counts as refused.
-runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request);
+runtime::Async<StepResponse> call_step(DispatchEnv& origin, StepRequest request);
 // Sends the request, and ignores its response.
-void send_step(ShardEngine& origin, StepRequest request);
+void send_step(DispatchEnv& origin, StepRequest request);
 // Sends the requests in parallel, and returns their responses in the same order.
-runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
+runtime::Async<std::vector<StepResponse>> send_steps(DispatchEnv& origin,
                                                      std::vector<StepRequest> requests);
 // Returns the shard and the node that lead the slot now.
-Destination leader_of_slot(ShardEngine& origin, uint16_t slot);
+Destination leader_of_slot(ShardEnv& origin, uint16_t slot);
 // Encodes the header of a step, which is one request to a participant. Commands or changes may be
 // appended.
 std::string step_header(uint64_t transaction_id, uint8_t flags,

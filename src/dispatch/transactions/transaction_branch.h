@@ -14,7 +14,7 @@
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/locks/slot_lock_table.h"
 #include "quorate/coordinator/values/prepared_changes.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "dispatch/transactions/value_spill.h"
 
@@ -24,11 +24,11 @@ struct TransactionBranch {
   // How the transaction commits (intent_commit.h, loose_commit.h).
   enum class Protocol : uint8_t { intents, loose };
 
-  TransactionBranch(ShardEngine& engine, const object::NodeId& coordinator, Protocol its_protocol)
+  TransactionBranch(ShardEnv& env, const object::NodeId& coordinator, Protocol its_protocol)
       : from(coordinator),
         protocol(its_protocol),
-        begin(engine.store().journal().end_position()),
-        prepared(engine.store(), engine.scheduler().keys().actors()) {}
+        begin(env.store().journal().end_position()),
+        prepared(env.store(), env.scheduler().keys().actors()) {}
 
   bool has_locked(const object::Key& key) const { return keys.contains(key.id()); }
   // Returns the changes that were prepared since the last call, for the transaction coordinator.

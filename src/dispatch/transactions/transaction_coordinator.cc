@@ -15,7 +15,7 @@
 #include "quorate/dispatch/routing/copy_count.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_codec.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
@@ -47,7 +47,7 @@ runtime::Error refusal_of_lock(const StepResponse& response) {
 
 }  // namespace
 
-TransactionCoordinator::TransactionCoordinator(ShardEngine& origin,
+TransactionCoordinator::TransactionCoordinator(DispatchEnv& origin,
                                                std::span<const object::Key> keys, bool script_lock)
     : origin_(origin), keys_(keys), script_lock_(script_lock) {}
 

@@ -9,6 +9,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/split_request.h"
+#include "quorate/engine/dispatch_env.h"
 
 #include "dispatch/transactions/partial_value.h"
 
@@ -84,8 +85,8 @@ bool TransactionDriver::has_one_target(const Request& request) const {
 
 // Returns the shard that owns the target's BatchRun. On a lone node that is the target itself, and
 // in a cluster it is always the origin.
-ShardHandle TransactionDriver::shard_of_target(size_t target) const {
-  return origin_.engine(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
+ShardHandle<DispatchEnv> TransactionDriver::shard_of_target(size_t target) const {
+  return origin_.handle(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
 }
 
 void TransactionDriver::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {
@@ -134,9 +135,9 @@ Async<void> TransactionDriver::send_and_receive(PendingReplies& replies) {
   return replies.receive();
 }
 
-void TransactionDriver::run_on_shard(ShardHandle shard, Batch batch) {
+void TransactionDriver::run_on_shard(ShardHandle<DispatchEnv> shard, Batch batch) {
   auto work = [batch = std::move(batch), &origin = origin_.loop(), restore_id = restore_id_,
-               lock = slots_](ShardEngine& engine) mutable {
+               lock = slots_](DispatchEnv& env) mutable {
     BatchRun* const run = batch.run.get();
     const auto start = [&] {
       run->start_locked(origin, [batch = std::move(batch)] { batch.reply(); });
@@ -144,11 +145,11 @@ void TransactionDriver::run_on_shard(ShardHandle shard, Batch batch) {
     if (lock == nullptr) {
       start();
     } else if (lock->is_for_writes()) {
-      engine.runner().run_accepted([&] { lock->work_on(engine.scheduler(), start); });
+      env.runner().run_accepted([&] { lock->work_on(env.scheduler(), start); });
     } else {
-      lock->work_on(engine.scheduler(), start);
+      lock->work_on(env.scheduler(), start);
     }
-    if (restore_id != 0) track_partial_value(engine, *run, restore_id);
+    if (restore_id != 0) track_partial_value(env, *run, restore_id);
   };
   shard.run_or_post(std::move(work));
 }
@@ -174,7 +175,7 @@ Async<TransactionDriver::Outcome> TransactionDriver::end(bool may_have_written) 
   if (slots_ == nullptr) co_return Outcome::done;
   const bool has_changed = std::exchange(slots_, nullptr)->end(may_have_written);
   if (restore_id_ != 0)
-    origin_.engine_of(restore_slot_).post([](ShardEngine& there) {
+    origin_.handle_of(restore_slot_).post([](DispatchEnv& there) {
       there.participant().check_branches();
     });
   if (has_changed) co_await origin_.await_commit();

@@ -8,7 +8,7 @@
 
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/transactions/prepared_keys.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
@@ -27,12 +27,12 @@ constexpr uint64_t kBranchCheckUs = 500'000;
 
 }  // namespace
 
-TransactionParticipant::TransactionParticipant(ShardEngine& engine)
-    : engine_(engine),
-      recovered_(std::make_unique<RecoveredTransactions>(engine)),
-      intents_(std::make_unique<IntentParticipant>(engine)),
-      recovery_(std::make_unique<IntentRecovery>(engine, *intents_)),
-      shared_(std::make_unique<SharedTransactions>(engine)) {}
+TransactionParticipant::TransactionParticipant(DispatchEnv& env)
+    : env_(env),
+      recovered_(std::make_unique<RecoveredTransactions>(env)),
+      intents_(std::make_unique<IntentParticipant>(env)),
+      recovery_(std::make_unique<IntentRecovery>(env, *intents_)),
+      shared_(std::make_unique<SharedTransactions>(env)) {}
 
 TransactionParticipant::~TransactionParticipant() = default;
 
@@ -41,8 +41,8 @@ TransactionParticipant::~TransactionParticipant() = default;
 // The lower half is a counter, because random numbers would collide at thousands of transactions a
 // second.
 uint64_t TransactionParticipant::next_transaction_id() {
-  const uint64_t incarnation = std::hash<std::string_view>()(engine_.control().info().run_id);
-  return (incarnation << 32) | (engine_.scheduler().next_transaction_id() & UINT32_MAX);
+  const uint64_t incarnation = std::hash<std::string_view>()(env_.control().info().run_id);
+  return (incarnation << 32) | (env_.scheduler().next_transaction_id() & UINT32_MAX);
 }
 
 // ---- at a participant
@@ -53,9 +53,9 @@ void TransactionParticipant::serve(cluster::PeerCalls& calls) {
                              transaction_commit, transaction_keys}) {
     calls.serve(service, std::bind_front(&TransactionParticipant::handle, this, service));
   }
-  engine_.shard_cluster()->terms().on_change([this] { check_branches(); });
+  env_.shard_cluster()->terms().on_change([this] { check_branches(); });
   recovered_->serve(calls);
-  serve_versioned_reads(engine_, calls);
+  serve_versioned_reads(env_, calls);
 }
 
 bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::Key& key) const {
@@ -65,15 +65,15 @@ bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::K
 
 bool TransactionParticipant::try_lock(uint64_t transaction_id, const object::Key& key) {
   using coordinator::Admission;
-  const Admission& admission = engine_.shard_cluster()->admission();
+  const Admission& admission = env_.shard_cluster()->admission();
   const auto at = branches_.find(transaction_id);
   return at != branches_.end() && at->second->arrived && !at->second->locking &&
-         engine_.store().shape().owns(key.slot) &&
+         env_.store().shape().owns(key.slot) &&
          admission.is_current(key, Admission::Certainty::to_read) && lock_if_free(*at->second, key);
 }
 
 bool TransactionParticipant::lock_if_free(Branch& branch, const object::Key& key) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const bool is_free = !no_wait_steps_.contains(key.id()) &&
                        cluster.admission().pass(key, coordinator::Admission::Need::change, {}) &&
                        branch.join_term(cluster.terms(), key.slot);
@@ -90,10 +90,10 @@ void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> k
     if (branch.protocol != Branch::Protocol::intents) continue;
     branch.named_keys.push_back({branch.names.emplace_back(key.name), key.hash, key.slot, key.db});
   }
-  engine_.scheduler().lock_table().keep(new_ids_);
+  env_.scheduler().lock_table().keep(new_ids_);
   const uint16_t slot = keys.front().slot;
   if (!branch.slot_set.insert(slot).second) return;
-  engine_.store().pins().retain(slot);
+  env_.store().pins().retain(slot);
   branch.slots.push_back(slot);
 }
 
@@ -112,10 +112,10 @@ void TransactionParticipant::handle(cluster::PeerService service, const object::
   if (service == cluster::PeerService::transaction_commit) {
     auto decoded = wire::decode<CommitRequest>(request);
     if (!decoded) return done({});
-    return engine_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
+    return env_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
   }
   if (service == cluster::PeerService::transaction_keys)
-    return done(list_prepared_keys(engine_, request));
+    return done(list_prepared_keys(env_, request));
   handle_step(*this, from, service, request, std::move(done));
 }
 
@@ -133,14 +133,14 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   branch->ended = true;
   for (const ValueSpill& spill : branch->spills) branch->prepared.empty_spilled(spill.key());
   const bool may_have_records = !branch->intent_slots.empty() || branch->has_unprepared_changes;
-  if (may_have_records && !engine_.store().elections().intents().all().empty())
-    engine_.run_after(0, [this] { recovery_->check(); });
+  if (may_have_records && !env_.store().elections().intents().all().empty())
+    env_.run_after(0, [this] { recovery_->check(); });
   if (branch->locking) {
     unlock_keys(*branch);
   } else {
     release(*branch);
   }
-  engine_.clients().check_drained();
+  env_.clients().check_drained();
 }
 
 // Ends a branch without a request from its transaction coordinator. If the branch has restored only
@@ -150,28 +150,28 @@ void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   const auto at = branches_.find(transaction_id);
   if (at == branches_.end()) return;
   const Branch& branch = *at->second;
-  if (branch.partial && engine_.shard_cluster()->admission().rely_on(branch.slots)) {
+  if (branch.partial && env_.shard_cluster()->admission().rely_on(branch.slots)) {
     const auto& [db, name, slot] = *branch.partial;
-    const object::Key key = object::Key::in_slot(slot, name, db, engine_.hash_seed());
+    const object::Key key = object::Key::in_slot(slot, name, db, env_.hash_seed());
     const std::string_view args[] = {"del", name};
-    BatchRun removal(engine_);
-    removal.add({.spec = engine_.commands().find(args), .args = args, .keys = {&key, 1}, .db = db});
+    BatchRun removal(env_);
+    removal.add({.spec = env_.commands().find(args), .args = args, .keys = {&key, 1}, .db = db});
     removal.run_locked();
   }
   end(transaction_id);
 }
 
 void TransactionParticipant::unlock_keys(Branch& branch) {
-  for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().pins().release(slot);
+  for (const uint16_t slot : std::exchange(branch.slots, {})) env_.store().pins().release(slot);
   const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
   branch.keys.clear();
   branch.slot_set.clear();
-  engine_.scheduler().lock_table().unlock(keys);
+  env_.scheduler().lock_table().unlock(keys);
 }
 
 void TransactionParticipant::release(Branch& branch) {
   unlock_keys(branch);
-  coordinator::SlotLockTable& lock_table = engine_.scheduler().lock_table();
+  coordinator::SlotLockTable& lock_table = env_.scheduler().lock_table();
   if (std::exchange(branch.has_script_lock, false)) lock_table.release(kScriptLockSlot);
   if (std::exchange(branch.arrived, false)) lock_table.depart();
 }
@@ -202,7 +202,7 @@ void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& no
 }
 
 bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const cluster::ClusterView& view = *env_.shard_cluster()->view();
   return std::ranges::any_of(branch.slots, [&](uint16_t slot) { return !view.self_leads(slot); });
 }
 
@@ -225,7 +225,7 @@ void TransactionParticipant::end_branches_of_moved_slots() {
   for (const auto& [transaction_id, branch] : branches_) {
     const bool only_reads = !branch->has_unprepared_changes && branch->prepared.empty();
     if ((only_reads && has_slot_moved(*branch)) ||
-        branch->has_lost_term(engine_.shard_cluster()->terms()))
+        branch->has_lost_term(env_.shard_cluster()->terms()))
       moved.push_back(transaction_id);
   }
   for (const uint64_t transaction_id : moved) end_abandoned_branch(transaction_id);
@@ -235,7 +235,7 @@ void TransactionParticipant::end_branches_of_moved_slots() {
 // kLockLeaseUs. A reachable node that sends nothing at all gets much longer, because it is busy
 // with a long command, perhaps of this transaction.
 bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us) {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   if (!cluster.seems_reachable(branch.from)) return true;
   const bool is_busy = branch.from != cluster.view()->self_id() &&
                        now_us >= cluster.calls().received_us(branch.from) + kLockLeaseUs / 2;
@@ -248,7 +248,7 @@ void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   recovered_->complete();
   recovery_->check();
-  const uint64_t now = engine_.loop().clock().monotonic_us();
+  const uint64_t now = env_.loop().clock().monotonic_us();
   std::vector<uint64_t> lost;
   for (const auto& [transaction_id, branch] : branches_) {
     if (!is_abandoned(*branch, now)) {
@@ -267,7 +267,7 @@ void TransactionParticipant::check_branches() {
 
 void TransactionParticipant::schedule_check() {
   if (branches_.empty()) return;
-  engine_.loop().start_once(timer_, kBranchCheckUs, [this] {
+  env_.loop().start_once(timer_, kBranchCheckUs, [this] {
     check_branches();
     schedule_check();
   });

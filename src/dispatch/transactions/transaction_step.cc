@@ -17,8 +17,8 @@
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 
@@ -63,11 +63,11 @@ class TransactionStep {
       : participant_(participant),
         from_(from),
         service_(service),
-        engine_(participant.engine_),
-        run_(std::make_shared<BatchRun>(engine_)),
+        env_(participant.env_),
+        run_(std::make_shared<BatchRun>(env_)),
         done_(std::move(done)) {}
 
-  ShardEngine& engine() { return engine_; }
+  DispatchEnv& env() { return env_; }
 
   bool decode(std::string_view bytes) {
     object::ByteReader in(run_->store_encoded(bytes));
@@ -75,11 +75,11 @@ class TransactionStep {
     flags_ = in.byte();
     for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
       const uint64_t location = in.varint();
-      keys_.push_back(object::Key::at(location, in.sized(), engine_.hash_seed()));
-      if (keys_.back().db >= engine_.settings().databases) return false;
+      keys_.push_back(object::Key::at(location, in.sized(), env_.hash_seed()));
+      if (keys_.back().db >= env_.settings().databases) return false;
     }
     if (has(Participant::kCommit)) {
-      applier_ = std::make_unique<ChangeApplier>(engine_, coordinator::decode_changes(in));
+      applier_ = std::make_unique<ChangeApplier>(env_, coordinator::decode_changes(in));
       return in.finished() && keys_.empty();
     }
     if (has(Participant::kRemoteKeys)) remote_keys_ = RemoteKeys::decode(in);
@@ -142,10 +142,10 @@ class TransactionStep {
     for (const object::Key& key : keys) {
       LockState state = LockState::busy;
       if (branch_->has_locked(key) || participant_.lock_if_free(*branch_, key)) {
-        state = engine_.key_waits().has_waiters(key) ? LockState::has_blocked_clients
-                                                     : LockState::locked;
-      } else if (engine_.store().needs_load(key)) {
-        engine_.store().load(key, [](const runtime::Status&) {});  // It is for the next attempt.
+        state =
+            env_.key_waits().has_waiters(key) ? LockState::has_blocked_clients : LockState::locked;
+      } else if (env_.store().needs_load(key)) {
+        env_.store().load(key, [](const runtime::Status&) {});  // It is for the next attempt.
       }
       response += static_cast<char>(state);
     }
@@ -189,22 +189,22 @@ class TransactionStep {
     branch_ = participant_.find_branch(transaction_id_);
     if (branch_ == nullptr) {
       const bool is_closed =
-          participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id();
+          participant_.closed_ && from_ != env_.shard_cluster()->view()->self_id();
       if (!has(Participant::kBeginBranch) || is_closed) return false;
       const bool is_loose = service_ == cluster::PeerService::transaction_step;
       branch_ = std::make_shared<Branch>(
-          engine_, from_, is_loose ? Branch::Protocol::loose : Branch::Protocol::intents);
+          env_, from_, is_loose ? Branch::Protocol::loose : Branch::Protocol::intents);
       participant_.branches_[transaction_id_] = branch_;
       participant_.schedule_check();
     }
-    branch_->last_step_us = engine_.loop().clock().monotonic_us();
+    branch_->last_step_us = env_.loop().clock().monotonic_us();
     return true;
   }
 
-  coordinator::Admission& admission() { return engine_.shard_cluster()->admission(); }
+  coordinator::Admission& admission() { return env_.shard_cluster()->admission(); }
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
-  bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
-  coordinator::SlotLockTable& lock_table() { return engine_.scheduler().lock_table(); }
+  bool is_here(const object::Key& key) const { return env_.store().shape().owns(key.slot); }
+  coordinator::SlotLockTable& lock_table() { return env_.scheduler().lock_table(); }
 
   bool is_no_wait() const {
     return has(Participant::kPrepare) && has(Participant::kNoWait) && !has(Participant::kLongWait);
@@ -255,7 +255,7 @@ class TransactionStep {
       if (is_over()) co_return false;
       const std::span<const object::Key> keys = next_slot_to_lock();
       if (keys.empty()) break;
-      const bool is_free = engine_.scheduler().ready(keys);
+      const bool is_free = env_.scheduler().ready(keys);
       if (!is_free) {
         lock_table().acquire(keys[0].slot, keys, granted.sender());
         co_await granted;
@@ -283,7 +283,7 @@ class TransactionStep {
       timeout_us /= 2;
     for (bool advances = true; advances;) {
       const size_t before = unadmitted_;
-      co_await runtime::delay(engine_.loop(), timeout_us);
+      co_await runtime::delay(env_.loop(), timeout_us);
       advances = unadmitted_ != 0 && unadmitted_ < before;
     }
     if (waiting_ != Waiting::no) refuse(error_text(locked_by_others().error()));
@@ -309,7 +309,7 @@ class TransactionStep {
     size_t count = 0;
     for (size_t i = 0; i < keys_to_lock_.size(); ++i) {
       const object::Key& key = keys_to_lock_[i];
-      engine_.store().prefetch_ahead(
+      env_.store().prefetch_ahead(
           i, keys_to_lock_.size(), storage::ShardStore::For::look_up,
           [this](size_t at) -> const object::Key& { return keys_to_lock_[at]; });
       const bool passes =
@@ -342,9 +342,9 @@ class TransactionStep {
   size_t load_keys(const runtime::Channel<runtime::Status>::Sender& loaded) {
     size_t count = 0;
     for (const object::Key& key : keys_) {
-      if (!engine_.store().needs_load(key)) continue;
+      if (!env_.store().needs_load(key)) continue;
       ++count;
-      engine_.store().load(key, loaded);
+      env_.store().load(key, loaded);
     }
     return count;
   }
@@ -361,7 +361,7 @@ class TransactionStep {
   // ---- running commands
 
   runtime::Status run_commands() {
-    coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+    coordinator::ShardCluster& cluster = *env_.shard_cluster();
     // This node must lead the branch's slots if the step uses keys. It must also when a branch
     // without applied changes ends, because its reads may otherwise be stale. If the branch has
     // applied changes, their replication proves the leadership.
@@ -381,12 +381,12 @@ class TransactionStep {
     }
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
-      if (engine_.clustered()) engine_.effects().capture(&messages_);
+      if (env_.clustered()) env_.effects().capture(&messages_);
       const bool is_prepared = prepare_commands();
-      engine_.effects().capture(nullptr);
+      env_.effects().capture(nullptr);
       if (is_prepared) return {};
       participant_.end(transaction_id_);
-      return runtime::fail(misconf_text(engine_.store().write_refusal()));
+      return runtime::fail(misconf_text(env_.store().write_refusal()));
     }
     const uint64_t changes = cluster.replicator().changes_made();
     run_->run_locked();
@@ -394,7 +394,7 @@ class TransactionStep {
         branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
     const bool is_restoring = restores_piece() || (branch_->partial && run_->size() == 1);
     if (is_restoring && branch_->protocol == Branch::Protocol::intents)
-      track_partial_value(engine_, *run_, transaction_id_);
+      track_partial_value(env_, *run_, transaction_id_);
     if (restores_piece() && run_->reply(0) == reply::kOk) {
       branch_->partial = repair::KeyName::of(keys_[0]);
       if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();
@@ -427,15 +427,15 @@ class TransactionStep {
   bool add_part(const object::Key& key) {
     const std::string_view listed = remote_keys_->part();
     const uint64_t expiry_ms =
-        remote_keys_->open(0, run_->request(0).keys[0], engine_.store()).expiry_ms();
+        remote_keys_->open(0, run_->request(0).keys[0], env_.store()).expiry_ms();
     const auto spill = std::ranges::find(branch_->spills, key, &ValueSpill::key);
     if (spill != branch_->spills.end() && spill->is_drained())
       return spill->write_elements(listed, expiry_ms);
     const bool is_spilled = branch_->prepared.prepare_piece(key, [&] {
-      coordinator::KeySpace& space = engine_.scheduler().keys();
+      coordinator::KeySpace& space = env_.scheduler().keys();
       coordinator::KeyRef to = space.open(key);
       add_listed_elements(space, listed, expiry_ms, to);
-      engine_.runner().discard_events();
+      env_.runner().discard_events();
     });
     if (!is_spilled) return true;
     ValueSpill& begun = spill_of(key);
@@ -447,11 +447,11 @@ class TransactionStep {
     if (known != branch_->spills.end()) return *known;
     const storage::CommitId commit{transaction_id_, branch_->next_round};
     return branch_->spills.emplace_back(
-        engine_, key, storage::spill_owner_id(key.slot, commit, branch_->spills_begun++));
+        env_, key, storage::spill_owner_id(key.slot, commit, branch_->spills_begun++));
   }
 
   bool join_terms() {
-    const coordinator::Terms& terms = engine_.shard_cluster()->terms();
+    const coordinator::Terms& terms = env_.shard_cluster()->terms();
     const auto joins = [&](const object::Key& key) { return branch_->join_term(terms, key.slot); };
     return !branch_->has_lost_term(terms) && std::ranges::all_of(keys_, joins);
   }
@@ -464,9 +464,9 @@ class TransactionStep {
         restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more());
     const runtime::Signal done;
     if (is_piece && !has(Participant::kPrepare)) {
-      engine_.scheduler().after_turn(engine_.loop(), done.sender());
+      env_.scheduler().after_turn(env_.loop(), done.sender());
     } else {
-      engine_.scheduler().after_journal(done.sender());
+      env_.scheduler().after_journal(done.sender());
     }
     co_await done;
     if (is_piece) {
@@ -505,7 +505,7 @@ class TransactionStep {
       if (!status) co_return status;
     }
 
-    const uint64_t begin = engine_.store().journal().end_position();
+    const uint64_t begin = env_.store().journal().end_position();
     // Unless this is the only participant, the changes are marked so that no election discards
     // them, because other groups may already have applied their parts.
     const auto treatment = has(Participant::kOnePhase) ? Treatment::by_quorum : Treatment::loose;
@@ -519,9 +519,9 @@ class TransactionStep {
   // ---- responding
 
   Async<runtime::Status> respond_when_replicated(uint64_t begin) {
-    const uint64_t end = engine_.store().journal().end_position();
-    co_await engine_.await_commit();
-    const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
+    const uint64_t end = env_.store().journal().end_position();
+    co_await env_.await_commit();
+    const auto& write_quorum = env_.shard_cluster()->replicator().write_quorum();
     respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);
     co_return runtime::Status();
   }
@@ -542,7 +542,7 @@ class TransactionStep {
   TransactionParticipant& participant_;
   const object::NodeId from_;
   const cluster::PeerService service_;
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const std::shared_ptr<BatchRun> run_;
   Done done_;  // null after the response
   uint64_t transaction_id_ = 0;
@@ -562,8 +562,8 @@ void handle_step(TransactionParticipant& participant, const object::NodeId& from
                  TransactionParticipant::Done done) {
   auto handler = std::make_unique<TransactionStep>(participant, from, service, std::move(done));
   if (!handler->decode(step)) return handler->refuse(kMalformed);
-  ShardEngine& engine = handler->engine();
-  engine.coroutines().start(std::move(handler));
+  ShardEnv& env = handler->env();
+  env.coroutines().start(std::move(handler));
 }
 
 }  // namespace quorate::redis

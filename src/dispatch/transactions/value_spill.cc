@@ -24,8 +24,8 @@ std::string piece_header(uint64_t expiry_ms, PieceKind kind) {
 
 }  // namespace
 
-ValueSpill::ValueSpill(ShardEngine& engine, const object::Key& key, const storage::RecordId& owner)
-    : engine_(&engine),
+ValueSpill::ValueSpill(ShardEnv& env, const object::Key& key, const storage::RecordId& owner)
+    : env_(&env),
       owner_(owner),
       db_(key.db),
       name_(key.name),
@@ -33,7 +33,7 @@ ValueSpill::ValueSpill(ShardEngine& engine, const object::Key& key, const storag
                               owner.commit.round)) {}
 
 object::Key ValueSpill::in_slot(std::string_view name) const {
-  return object::Key::in_slot(owner_.slot, name, db_, engine_->hash_seed());
+  return object::Key::in_slot(owner_.slot, name, db_, env_->hash_seed());
 }
 
 std::string ValueSpill::piece_id(uint64_t number) {
@@ -43,7 +43,7 @@ std::string ValueSpill::piece_id(uint64_t number) {
 // A key that the transaction has removed again, or that has expired, gives a piece without
 // elements.
 std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
-  coordinator::KeySpace& space = engine_->scheduler().keys();
+  coordinator::KeySpace& space = env_->scheduler().keys();
   prepared.begin();
   const coordinator::KeyRef ref = space.open(key(), coordinator::KeySpace::Touch::no);
   const bool is_string = ref.exists && ref.type() == storage::ElementType::string;
@@ -54,7 +54,7 @@ std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
     std::string scratch;
     piece += space.text(ref, scratch);
   } else if (ref.exists) {
-    next_ = list_elements(space, space.elements(ref), from, part_bytes(engine_->store()), piece);
+    next_ = list_elements(space, space.elements(ref), from, part_bytes(env_->store()), piece);
   }
   prepared.end();
   return piece;
@@ -76,12 +76,12 @@ void ValueSpill::add_piece(coordinator::KeySpace& space, std::string_view piece,
 }
 
 bool ValueSpill::append(std::string_view piece) {
-  storage::ShardStore& store = engine_->store();
+  storage::ShardStore& store = env_->store();
   store.journal().make_room(piece.size());
   if (!store.write_refusal().empty()) return false;
   if (pieces_ == 0) {
     const storage::Intent owner{owner_.slot, {{db_, spill_name_}}, {}};
-    engine_->shard_cluster()->terms().write(owner_, owner.encode());
+    env_->shard_cluster()->terms().write(owner_, owner.encode());
   }
   const object::Key spill = in_slot(spill_name_);
   store.put_element(spill, store.find(spill), piece_id(pieces_++), {.payload = piece});
@@ -108,17 +108,17 @@ bool ValueSpill::drain(coordinator::PreparedChanges& prepared) {
 }
 
 bool ValueSpill::write_intent(uint16_t deciding_slot) {
-  coordinator::KeySpace& space = engine_->scheduler().keys();
-  const storage::IntentTable& intents = engine_->store().elections().intents();
+  coordinator::KeySpace& space = env_->scheduler().keys();
+  const storage::IntentTable& intents = env_->store().elections().intents();
   const coordinator::KeyRef spill =
       space.open(in_slot(spill_name_), coordinator::KeySpace::Touch::no);
   if (!is_complete_ || !spill.exists || spill.type() != storage::ElementType::list ||
       space.size(spill) != pieces_ ||
-      storage::is_being_flushed(intents, owner_.slot, engine_->hash_seed())) {
+      storage::is_being_flushed(intents, owner_.slot, env_->hash_seed())) {
     return false;
   }
   const storage::Intent intent{deciding_slot, {{db_, spill_name_}, {db_, name_}}, {}};
-  engine_->shard_cluster()->terms().write(
+  env_->shard_cluster()->terms().write(
       storage::with_role(owner_, storage::RecordRole::spill_intent), intent.encode());
   return true;
 }

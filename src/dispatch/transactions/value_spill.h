@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "quorate/coordinator/values/prepared_changes.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::redis {
@@ -21,7 +21,7 @@ namespace quorate::redis {
 class ValueSpill {
  public:
   // `owner` is the id of its record with storage::RecordRole::spill_owner.
-  ValueSpill(ShardEngine& engine, const object::Key& key, const storage::RecordId& owner);
+  ValueSpill(ShardEnv& env, const object::Key& key, const storage::RecordId& owner);
 
   object::Key key() const { return in_slot(name_); }
   bool is_complete() const { return is_complete_; }
@@ -50,7 +50,7 @@ class ValueSpill {
   std::string read_piece(coordinator::PreparedChanges& prepared);
   bool append(std::string_view piece);
 
-  ShardEngine* engine_;
+  ShardEnv* env_;
   storage::RecordId owner_;
   uint16_t db_;
   std::string name_, spill_name_;

@@ -12,7 +12,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/transactions/ordered_prefix.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/assert.h"
@@ -53,18 +53,18 @@ constexpr const char* kReadMalformed = "ERR a node cannot decode a read of sever
 
 ReadResult read_failure(std::string error) { return {ReadOutcome::failed, std::move(error)}; }
 
-bool is_readable_now(ShardEngine& engine, const object::Key& key) {
-  return engine.scheduler().ready({&key, 1}) &&
-         engine.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
+bool is_readable_now(ShardEnv& env, const object::Key& key) {
+  return env.scheduler().ready({&key, 1}) &&
+         env.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
 }
 
 // The version of a missing key is a digest of its slot's version vector, because a key that was
 // created and removed again may have left no other trace.
-uint64_t current_version(ShardEngine& engine, const object::Key& key) {
-  coordinator::KeySpace& space = engine.scheduler().keys();
+uint64_t current_version(ShardEnv& env, const object::Key& key) {
+  coordinator::KeySpace& space = env.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   if (ref.exists) return space.version(ref);
-  const object::CausalContext clock = engine.store().clocks().clock(key.slot);
+  const object::CausalContext clock = env.store().clocks().clock(key.slot);
   uint64_t digest = 0;
   for (const auto& run : clock.runs()) {
     digest += space.actors().digest({run.actor, run.first}) +
@@ -77,15 +77,15 @@ uint64_t current_version(ShardEngine& engine, const object::Key& key) {
 // them is locked could take for ever.
 class LocalReads {
  public:
-  LocalReads(ShardEngine& engine, const VersionedReads& reads)
-      : engine_(engine), cluster_(*engine.shard_cluster()), reads_(reads) {}
+  LocalReads(DispatchEnv& env, const VersionedReads& reads)
+      : env_(env), cluster_(*env.shard_cluster()), reads_(reads) {}
 
   Async<ReadResult> run() {
-    const uint64_t committed = std::min(engine_.store().journal().written_position(),
-                                        cluster_.replicator().pending_from());
+    const uint64_t committed =
+        std::min(env_.store().journal().written_position(), cluster_.replicator().pending_from());
     std::vector<Async<void>> admissions;
     for (KeyRead* const key : reads_.keys) {
-      if (is_readable_now(engine_, key->key)) {
+      if (is_readable_now(env_, key->key)) {
         read(*key);
       } else {
         admissions.emplace_back(admit_and_read(*key)).start();
@@ -98,9 +98,9 @@ class LocalReads {
     // If a key had to wait for admission, its value may be uncommitted, so the replies wait for the
     // commit.
     const bool awaits_commit = !admissions.empty();
-    if (result_.has_replies() && (awaits_commit || engine_.scheduler().syncs_always())) {
-      const uint64_t end = engine_.store().journal().end_position();
-      co_await engine_.await_commit();
+    if (result_.has_replies() && (awaits_commit || env_.scheduler().syncs_always())) {
+      const uint64_t end = env_.store().journal().end_position();
+      co_await env_.await_commit();
       if (awaits_commit && cluster_.replicator().write_quorum().timed_out(committed, end)) {
         fail(kReadUncommitted);
       }
@@ -127,8 +127,8 @@ class LocalReads {
                       view.quorum().read));
     }
     const bool settled = is_settled(key.key);
-    const bool writable = view.healthy_replicas(slot) >= view.quorum().write &&
-                          engine_.store().write_refusal().empty();
+    const bool writable =
+        view.healthy_replicas(slot) >= view.quorum().write && env_.store().write_refusal().empty();
     const runtime::Channel<runtime::Status> admitted;
     cluster_.admission().admit({&key.key, 1},
                                !settled && writable ? Need::read_and_change : Need::read, {},
@@ -147,19 +147,19 @@ class LocalReads {
 
   void read(KeyRead& key) {
     if (!result_.has_replies()) return;
-    key.changed = !reads_.validates || key.version != current_version(engine_, key.key);
+    key.changed = !reads_.validates || key.version != current_version(env_, key.key);
     if (!key.changed) return;
     buffer_.truncate(0);
     with_command(reads_, key, [this](const Request& command) {
-      engine_.runner().run(command, buffer_, nullptr, nullptr);
+      env_.runner().run(command, buffer_, nullptr, nullptr);
     });
-    key.version = current_version(engine_, key.key);
+    key.version = current_version(env_, key.key);
     reply_bytes_ += buffer_.size();
     if (reply_bytes_ > kVersionedReplyBytesMax) return result_.add({ReadOutcome::needs_locks});
     key.reply = buffer_.view();
   }
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   coordinator::ShardCluster& cluster_;
   const VersionedReads& reads_;
   ReadResult result_;
@@ -193,9 +193,9 @@ struct PeerReads {
   std::vector<KeyRead> keys;
   std::vector<std::string_view> args;
 
-  std::optional<VersionedReads> decode(ShardEngine& engine) {
+  std::optional<VersionedReads> decode(ShardEnv& env) {
     object::ByteReader in(commands.encoded());
-    const auto command = decode_request(in, engine, args);
+    const auto command = decode_request(in, env, args);
     if (!command) return std::nullopt;
     const CommandSpec& spec = *command->spec;
     const uint8_t flags = in.byte();
@@ -206,9 +206,9 @@ struct PeerReads {
     std::vector<std::string_view> own_args;
     while (in.ok() && in.remaining() > 0) {
       const std::optional<object::Key> key = has_own_commands
-                                                 ? decode_own_command(in, engine, own_args)
-                                                 : engine.placement().key(in.sized(), command->db);
-      if (!key || !engine.store().shape().owns(key->slot)) return std::nullopt;
+                                                 ? decode_own_command(in, env, own_args)
+                                                 : env.placement().key(in.sized(), command->db);
+      if (!key || !env.store().shape().owns(key->slot)) return std::nullopt;
       keys.push_back({.key = *key, .version = reads.validates ? in.fixed64() : 0});
     }
     if (!in.ok() || keys.empty()) return std::nullopt;
@@ -219,10 +219,10 @@ struct PeerReads {
     return reads;
   }
 
-  std::optional<object::Key> decode_own_command(object::ByteReader& in, ShardEngine& engine,
+  std::optional<object::Key> decode_own_command(object::ByteReader& in, ShardEnv& env,
                                                 std::vector<std::string_view>& own_args) {
     DecodedKeys named;
-    const auto command = decode_keyed_request(in, engine, own_args, named);
+    const auto command = decode_keyed_request(in, env, own_args, named);
     if (!command || !may_join_read_prefix(*command)) return std::nullopt;
     commands.add_stored(*command);
     return named.front();
@@ -259,18 +259,18 @@ ReadResult decode_read_response(std::string_view response, const VersionedReads&
 }
 
 // `node` has no value for this node.
-Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> node,
+Async<ReadResult> read_at(DispatchEnv& env, std::optional<object::NodeId> node,
                           VersionedReads reads) {
   if (!node) {
-    LocalReads local(engine, reads);
+    LocalReads local(env, reads);
     co_return co_await local.run();
   }
-  if (!engine.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
-  if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
+  if (!env.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
+  if (!reads.validates) env.statistics().forwarded_commands += reads.keys.size();
   // The response is a view that is valid only during the callback. That is safe, because only a
   // failure can arrive before the coroutine waits, so the channel never queues a view.
   const runtime::Channel<cluster::PeerCalls::Response> responded;
-  engine.shard_cluster()->calls().call(
+  env.shard_cluster()->calls().call(
       *node, cluster::PeerService::versioned_read, encode_read_request(reads),
       cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs), responded.sender());
   const cluster::PeerCalls::Response response = co_await responded;
@@ -279,7 +279,7 @@ Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> nod
 }
 
 // Groups the keys: those that can be read here, and the others by their leaders.
-std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const VersionedReads& reads) {
+std::vector<Async<ReadResult>> reads_by_node(DispatchEnv& env, const VersionedReads& reads) {
   struct AtNode {
     std::optional<object::NodeId> node;
     VersionedReads reads;
@@ -287,8 +287,8 @@ std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const Versione
   std::vector<AtNode> nodes;
   for (KeyRead* const key : reads.keys) {
     std::optional<object::NodeId> node;
-    if (!is_readable_now(engine, key->key)) {
-      node = engine.shard_cluster()->route(key->key.slot, coordinator::Access::change);
+    if (!is_readable_now(env, key->key)) {
+      node = env.shard_cluster()->route(key->key.slot, coordinator::Access::change);
     }
     auto at = std::ranges::find(nodes, node, &AtNode::node);
     if (at == nodes.end()) at = nodes.insert(at, {node, {reads.command, reads.validates}});
@@ -296,24 +296,24 @@ std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const Versione
   }
   std::vector<Async<ReadResult>> all;
   all.reserve(nodes.size());
-  for (AtNode& at : nodes) all.push_back(read_at(engine, at.node, std::move(at.reads)));
+  for (AtNode& at : nodes) all.push_back(read_at(env, at.node, std::move(at.reads)));
   return all;
 }
 
-Async<void> serve_reads(ShardEngine& engine, object::NodeId from, PeerReads peer,
+Async<void> serve_reads(DispatchEnv& env, object::NodeId from, PeerReads peer,
                         cluster::PeerCalls::Reply reply) {
-  std::optional<VersionedReads> reads = peer.decode(engine);
+  std::optional<VersionedReads> reads = peer.decode(env);
   ReadResult result;
-  if (engine.placement().is_sealed()) {
+  if (env.placement().is_sealed()) {
     result = {ReadOutcome::needs_locks};  // The names do not show which rules the sender follows.
   } else if (!reads) {
     result = read_failure(kReadMalformed);
-  } else if (engine.shard_cluster()->calls().links().queued_bytes(from) > kVersionedQueueBytesMax) {
+  } else if (env.shard_cluster()->calls().links().queued_bytes(from) > kVersionedQueueBytesMax) {
     result = read_failure(kReadCongested);
   } else {
-    if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
-    engine.shard_cluster()->admission().on_requests_arrived();
-    result = co_await read_at(engine, std::nullopt, *std::move(reads));
+    if (!reads->validates) env.statistics().peer_commands += reads->keys.size();
+    env.shard_cluster()->admission().on_requests_arrived();
+    result = co_await read_at(env, std::nullopt, *std::move(reads));
   }
   reply(peer.response(result));
 }
@@ -324,23 +324,23 @@ void ReadResult::add(ReadResult other) {
   if (other.outcome > outcome) *this = std::move(other);
 }
 
-Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads) {
+Async<ReadResult> read_versioned(DispatchEnv& env, VersionedReads reads) {
   QUORATE_ASSERT(!reads.keys.empty());
-  engine.shard_cluster()->admission().on_requests_arrived();
-  std::vector<ReadResult> results = co_await runtime::results_of(reads_by_node(engine, reads));
+  env.shard_cluster()->admission().on_requests_arrived();
+  std::vector<ReadResult> results = co_await runtime::results_of(reads_by_node(env, reads));
   ReadResult all;
   if (results.size() > 1) all.outcome = ReadOutcome::read;
   for (ReadResult& result : results) all.add(std::move(result));
   co_return all;
 }
 
-void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_versioned_reads(DispatchEnv& env, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::versioned_read,
-              [&engine](const object::NodeId& from, std::string_view request,
-                        cluster::PeerCalls::Reply reply) {
+              [&env](const object::NodeId& from, std::string_view request,
+                     cluster::PeerCalls::Reply reply) {
                 PeerReads peer;
                 peer.commands.store_encoded(request);
-                engine.coroutines().start(serve_reads(engine, from, std::move(peer), reply));
+                env.coroutines().start(serve_reads(env, from, std::move(peer), reply));
               });
 }
 

@@ -27,7 +27,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 struct KeyRead {
   object::Key key;
@@ -61,9 +61,9 @@ struct ReadResult {
 
 // Reads the keys, here or at their leaders.
 // REQUIRES: there are keys, all of this shard, and they stay valid until it ends.
-runtime::Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads);
+runtime::Async<ReadResult> read_versioned(DispatchEnv& env, VersionedReads reads);
 
 // Serves the requests of other nodes.
-void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_versioned_reads(DispatchEnv& env, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -4,7 +4,7 @@
 #include <ranges>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/psync/master/change_sources.h"
 
 namespace quorate::redis {
@@ -31,7 +31,7 @@ bool ChangesResponse::names_only(unsigned databases) const {
 
 // ---- local subscribers
 
-ChangeFeeds::ChangeFeeds(ShardEngine& engine) : engine_(engine) {}
+ChangeFeeds::ChangeFeeds(ShardEnv& env) : env_(env) {}
 
 // Each ShardChanges calls remove() from its destructor, so they must be destroyed first.
 ChangeFeeds::~ChangeFeeds() {
@@ -41,12 +41,12 @@ ChangeFeeds::~ChangeFeeds() {
 
 void ChangeFeeds::add(ShardChanges& changes) {
   changes_.push_back(&changes);
-  engine_.store().subscribe(storage::StoreEvent::write, *this);
+  env_.store().subscribe(storage::StoreEvent::write, *this);
 }
 
 void ChangeFeeds::remove(ShardChanges& changes) {
   std::erase(changes_, &changes);
-  if (changes_.empty()) engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+  if (changes_.empty()) env_.store().unsubscribe(storage::StoreEvent::write, *this);
 }
 
 void ChangeFeeds::will_write(storage::RecordType type, const object::Key& key,
@@ -65,7 +65,7 @@ StreamLag ChangeFeeds::flush(const std::optional<object::NodeId>& node) {
 void ChangeFeeds::serve(cluster::PeerCalls& calls) {
   calls.serve<ChangesRequest>(
       [this](const object::NodeId& from, ChangesRequest request, Reply reply) {
-        if (!request.names_only(engine_.settings().databases)) return reply.refuse();
+        if (!request.names_only(env_.settings().databases)) return reply.refuse();
         on_request(from, std::move(request), reply);
       });
 }
@@ -76,7 +76,7 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
     subscriber = {};
     subscriber.number = request.number;
     subscriber.changes = std::make_unique<ShardChanges>(
-        engine_, *request.slots, [this, from](ShardChanges::Batch batch) {
+        env_, *this, *request.slots, [this, from](ShardChanges::Batch batch) {
           subscribers_.at(from).batch = std::move(batch);
           respond(from);
         });
@@ -89,7 +89,7 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
   }
   ShardChanges& changes = *subscriber.changes;
   for (const auto& [location, name] : request.keys) {
-    changes.note_whole(object::Key::at(location, name, engine_.hash_seed()));
+    changes.note_whole(object::Key::at(location, name, env_.hash_seed()));
   }
   const bool toggled = changes.copying() != request.copying;
   if (toggled) {
@@ -103,7 +103,7 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
   if (std::exchange(subscriber.sent, false)) changes.acknowledge_batch();
   subscriber.reply = reply;
   if (toggled || subscriber.batch) return respond(from);
-  subscriber.timer = engine_.loop().start_timer(kLongPollUs, 0, [this, from] { respond(from); });
+  subscriber.timer = env_.loop().start_timer(kLongPollUs, 0, [this, from] { respond(from); });
 }
 
 void ChangeFeeds::respond(const object::NodeId& to) {
@@ -116,9 +116,9 @@ void ChangeFeeds::respond(const object::NodeId& to) {
   const Reply reply = *std::exchange(subscriber.reply, std::nullopt);
   reply(response);
   // This may run inside the timer's callback, so the timer is destroyed later.
-  engine_.loop().post([old = std::move(subscriber.timer)] {});
-  subscriber.timer = engine_.loop().start_timer(kSubscriberExpiryUs, 0, [this, to] {
-    engine_.loop().post([this, to] {
+  env_.loop().post([old = std::move(subscriber.timer)] {});
+  subscriber.timer = env_.loop().start_timer(kSubscriberExpiryUs, 0, [this, to] {
+    env_.loop().post([this, to] {
       const auto at = subscribers_.find(to);
       if (at != subscribers_.end() && !at->second.reply) subscribers_.erase(at);
     });

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -20,8 +20,8 @@ class ChangeSources::Remote {
  public:
   using Deliver = std::function<void(ShardChanges::Batch)>;
 
-  Remote(ShardEngine& engine, uint64_t number, RemoteSlots of, Deliver deliver)
-      : engine_(engine), source_(std::move(of)), deliver_(std::move(deliver)) {
+  Remote(ShardEnv& env, uint64_t number, RemoteSlots of, Deliver deliver)
+      : env_(env), source_(std::move(of)), deliver_(std::move(deliver)) {
     next_.number = number;
     next_.slots = source_.slots;
     poll();
@@ -29,7 +29,7 @@ class ChangeSources::Remote {
 
   void poll() {
     requests_keys_ = next_.slots || !next_.all.empty() || !next_.keys.empty();
-    engine_.shard_cluster()->calls().call(
+    env_.shard_cluster()->calls().call(
         source_.node, next_, cluster::CallTimeout::while_healthy(kPollTimeoutUs),
         [this, alive = std::weak_ptr(alive_)](cluster::CallResult<ChangesResponse> response) {
           if (!alive.expired()) on_response(response);
@@ -52,7 +52,7 @@ class ChangeSources::Remote {
 
  private:
   void on_response(cluster::CallResult<ChangesResponse>& response) {
-    if (!response || response->lost || !response->names_only(engine_.settings().databases)) {
+    if (!response || response->lost || !response->names_only(env_.settings().databases)) {
       ShardChanges::Batch nothing;
       nothing.lost = true;
       return deliver_(std::move(nothing));
@@ -65,7 +65,7 @@ class ChangeSources::Remote {
     if (response->copying && begun_) std::exchange(begun_, nullptr)();
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const RemoteSlots source_;
   const Deliver deliver_;
   ChangesRequest next_;
@@ -74,19 +74,19 @@ class ChangeSources::Remote {
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);
 };
 
-ChangeSources::ChangeSources(ShardEngine& engine, uint64_t number,
+ChangeSources::ChangeSources(ShardEnv& env, ChangeFeeds& feeds, uint64_t number,
                              const std::vector<RemoteSlots>& remote_slots, const Send& send)
-    : number_(number), catch_up_(engine) {
+    : number_(number), catch_up_(env) {
   object::SlotSet own = object::SlotSet::all();
   for (const RemoteSlots& of : remote_slots) {
     own.remove(of.slots);
     const size_t source = remote_.size() + 1;
     remote_.push_back(std::make_unique<Remote>(
-        engine, number, of,
+        env, number, of,
         [send, source](ShardChanges::Batch batch) { send(source, std::move(batch)); }));
   }
   own_ = std::make_unique<ShardChanges>(
-      engine, own, [send](ShardChanges::Batch batch) { send(kOwnSource, std::move(batch)); });
+      env, feeds, own, [send](ShardChanges::Batch batch) { send(kOwnSource, std::move(batch)); });
 }
 
 ChangeSources::~ChangeSources() = default;

@@ -22,8 +22,8 @@ bool FilePieces::operator()(OutputBuffer& out) {
 
 void ConnectedReplicas::with_session(uint64_t client, unsigned shard,
                                      std::function<void(Session&)> work) {
-  engine_.engine(shard).post([client, work = std::move(work)](ShardEngine& origin) {
-    if (const auto session = origin.sessions().find(client)) work(*session);
+  sessions_.post(shard, [client, work = std::move(work)](SessionTable& origin) {
+    if (const auto session = origin.find(client)) work(*session);
   });
 }
 
@@ -67,7 +67,7 @@ void ConnectedReplicas::send_rdb(uint64_t client, std::shared_ptr<runtime::File>
   const auto bytes = rdb->size();
   if (!bytes) return close(client);
   at->second.stage = Stage::copies;
-  runtime::Loop& loop = engine_.loop();
+  runtime::Loop& loop = env_.loop();
   with_session(client, at->second.shard,
                [this, &loop, client, rdb = std::move(rdb), bytes = *bytes](Session& session) {
                  session.push("$" + std::to_string(bytes) + "\r\n");
@@ -102,7 +102,7 @@ void ConnectedReplicas::send(uint64_t client, Replica& replica) {
   replica.next += piece->size();
   piece->insert(0, std::exchange(replica.prefix, {}));
   replica.sending = true;
-  runtime::Loop& loop = engine_.loop();
+  runtime::Loop& loop = env_.loop();
   with_session(client, replica.shard, [this, &loop, client, piece](Session& session) {
     session.send_from([this, &loop, client, piece](OutputBuffer& out) {
       out.append(*piece);
@@ -130,13 +130,13 @@ void ConnectedReplicas::count_good() {
   size_t good = 0;
   for (const auto& [client, replica] : replicas_) {
     const uint64_t lag_s = (now_us() - replica.last_ack_us) / 1'000'000;
-    if (replica.stage == Stage::reads && lag_s <= engine_.settings().replica_lag_max_s) ++good;
+    if (replica.stage == Stage::reads && lag_s <= env_.settings().replica_lag_max_s) ++good;
   }
-  if (std::exchange(good_, good) != good) engine_.role().share_good_readers(good);
+  if (std::exchange(good_, good) != good) env_.role().share_good_readers(good);
 }
 
 bool ConnectedReplicas::exceeds_output_limit(Replica& replica) const {
-  const OutputLimit& limit = engine_.settings().replica_output;
+  const OutputLimit& limit = env_.settings().replica_output;
   const uint64_t bytes = replica.next == UINT64_MAX ? 0 : backlog_.end() - replica.next;
   if (limit.hard_bytes != 0 && bytes > limit.hard_bytes) return true;
   if (limit.soft_bytes == 0 || bytes <= limit.soft_bytes) {

@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 void FailoverCatchUp::check_members() {
-  if (!engine_.clustered()) return;
+  if (!env_.clustered()) return;
   std::vector<object::NodeId> failed;
-  for (const cluster::ClusterView::Node& member : engine_.shard_cluster()->view()->members()) {
+  for (const cluster::ClusterView::Node& member : env_.shard_cluster()->view()->members()) {
     if (!member.healthy()) failed.push_back(member.id);
   }
   const bool has_new = std::ranges::any_of(
@@ -21,9 +21,9 @@ void FailoverCatchUp::check_members() {
 
 void FailoverCatchUp::start() {
   const std::shared_ptr<Round> round = round_ = std::make_shared<Round>();
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const auto view = cluster.view();
-  const auto& shape = engine_.store().shape();
+  const auto& shape = env_.store().shape();
   for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     // A leader pulls its slots anyway when it settles them.
     if (!view->holds(slot, view->self()) || view->self_leads(slot)) continue;
@@ -48,7 +48,7 @@ void FailoverCatchUp::pulled() {
   constexpr uint64_t kRetryUs = 1'000'000;
   if (--round_->pulls != 0) return;
   if (!round_->failed) return round_.reset();
-  engine_.run_after(kRetryUs, [this, weak = std::weak_ptr(round_)] {
+  env_.run_after(kRetryUs, [this, weak = std::weak_ptr(round_)] {
     if (!weak.expired()) start();
   });
 }

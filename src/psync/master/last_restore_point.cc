@@ -16,11 +16,11 @@ uint64_t LastRestorePoint::time_in(const cluster::MemberList& members) {
 
 // A time in the future would hide the death of the backup, so both times are limited to now.
 void LastRestorePoint::note_stored(uint64_t time_ms) {
-  own_ms_ = std::max(own_ms_, std::min(time_ms, engine_.loop().clock().wall_ms()));
+  own_ms_ = std::max(own_ms_, std::min(time_ms, env_.loop().clock().wall_ms()));
 }
 
 void LastRestorePoint::note_shared(uint64_t time_ms) {
-  shared_ms_ = std::min(time_ms, engine_.loop().clock().wall_ms());
+  shared_ms_ = std::min(time_ms, env_.loop().clock().wall_ms());
   if (time_ms == 0) own_ms_ = 0;  // Some node has called forget().
 }
 
@@ -39,7 +39,7 @@ void LastRestorePoint::forget() {
 void LastRestorePoint::write_setting(uint64_t time_ms) {
   ++writes_in_flight_;
   change_settings(
-      engine_,
+      env_,
       [time_ms](const cluster::MemberList& members) {
         return std::vector{cluster::next_setting(members, kSetting, std::to_string(time_ms))};
       },

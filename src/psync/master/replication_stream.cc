@@ -35,22 +35,28 @@ constexpr std::string_view kOutOfReach =
 
 }  // namespace
 
-ReplicationStream::ReplicationStream(ShardEngine& engine)
-    : engine_(engine),
-      replicas_(engine, backlog_, [this] { pace_pieces(); }),
-      transaction_(engine, backlog_,
+ReplicationStream::ReplicationStream(ShardEnv& env, Sharded<ChangeFeeds> feeds,
+                                     const FunctionLibraries& functions,
+                                     SnapshotParticipant& snapshots, Sharded<SessionTable> sessions)
+    : env_(env),
+      feeds_(feeds),
+      functions_(functions),
+      replicas_(env, sessions, backlog_, [this] { pace_pieces(); }),
+      transaction_(env, snapshots, backlog_,
                    {[this] { return state(); },
                     [this] { return replicas_.has_server() && !is_server_syncing_; },
                     [this] {
                       if (!is_server_syncing_) end_transaction();
                       send_and_trim();
                     }}),
-      restore_points_(engine, {[this] { return state(); },
-                               [this](const RestorePointMark& mark) { return append(mark); }}),
-      last_restore_point_(engine),
-      flush_(engine, {[this] { return running_ && !replicas_.empty(); },
-                      [this] { return !flushed_.empty(); }}) {
-  id_ = engine.control().info().run_id;
+      restore_points_(env, snapshots,
+                      {[this] { return state(); },
+                       [this](const RestorePointMark& mark) { return append(mark); }}),
+      last_restore_point_(env),
+      flush_(env, snapshots,
+             {[this] { return running_ && !replicas_.empty(); },
+              [this] { return !flushed_.empty(); }}) {
+  id_ = env.control().info().run_id;
 }
 
 StreamBarrier::StreamState ReplicationStream::state() const {
@@ -59,8 +65,8 @@ StreamBarrier::StreamState ReplicationStream::state() const {
 
 std::optional<std::vector<RemoteSlots>> ReplicationStream::remote_slots() const {
   std::vector<RemoteSlots> remote_slots;
-  if (!engine_.clustered()) return remote_slots;
-  const cluster::ClusterView& view = engine_.cluster().view();
+  if (!env_.clustered()) return remote_slots;
+  const cluster::ClusterView& view = env_.cluster().view();
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
     if (view.holds(slot, view.self())) continue;
@@ -84,7 +90,7 @@ void ReplicationStream::join(NewReplica replica) {
   }
   const bool partial = running_ && !replica.legacy_sync && replica.replication_id == id_ &&
                        replica.offset >= backlog_.begin() && replica.offset <= backlog_.end();
-  const runtime::Status is_complete = engine_.cluster().view().left_out().check_none();
+  const runtime::Status is_complete = env_.cluster().view().left_out().check_none();
   if (!partial && !replica.is_backup && !is_complete) {
     return replica.send_reply("-ERR The full copy is refused: " + is_complete.error().message +
                               "\r\n");
@@ -131,7 +137,7 @@ void ReplicationStream::set_backup_source(BackupSource source) {
 }
 
 void ReplicationStream::backup_base_failed(uint64_t client) {
-  if (replicas_.contains(client)) base_failed_us_ = engine_.loop().clock().monotonic_us();
+  if (replicas_.contains(client)) base_failed_us_ = env_.loop().clock().monotonic_us();
 }
 
 void ReplicationStream::request_restore_point(uint64_t client, int64_t number) {
@@ -146,46 +152,37 @@ void ReplicationStream::resend(uint64_t client, uint16_t shown_db, std::string n
 }
 
 void ReplicationStream::send_whole(uint16_t db, std::string name) {
-  const uint16_t slot = engine_.placement().key(name, db).slot;
-  on_shard(engine_.engine_of(slot), [slot, db, name = std::move(name)](ShardEngine& there) {
-    const auto& sources = there.change_feeds().sources;
+  const uint16_t slot = env_.placement().key(name, db).slot;
+  auto note = [slot, db, name = std::move(name), feeds = feeds_](ShardEnv& there) {
+    const auto& sources = feeds.of(there).sources;
     if (sources != nullptr)
       sources->note_whole(object::Key::in_slot(slot, name, db, there.hash_seed()));
-  });
+  };
+  env_.handle_of(slot).run_or_post(std::move(note));
 }
 
 void ReplicationStream::start() {
   running_ = true;
   ++number_;
-  databases_ = engine_.databases();
-  libraries_ = engine_.cluster().view().function_libraries().get();
-  indexes_ = engine_.cluster().view().search_indexes();
-  users_ = engine_.cluster().view().users();
+  databases_ = env_.databases();
+  libraries_ = env_.cluster().view().function_libraries().get();
+  indexes_ = env_.cluster().view().search_indexes();
+  users_ = env_.cluster().view().users();
   last_replica_s_ = seconds_;
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    const ShardHandle target = engine_.engine(shard);
+  for (unsigned shard = 0; shard < env_.shards(); ++shard) {
     const uint64_t number = number_;
     auto send = [this, shard, number](size_t source, ShardChanges::Batch batch) {
-      engine_.loop().post([this, shard, number, source, batch = std::move(batch)] {
+      env_.loop().post([this, shard, number, source, batch = std::move(batch)] {
         if (running_ && number == number_) on_batch(shard, source, batch);
       });
     };
-    on_shard(target,
-             [number, send = std::move(send), remote_slots = remote_slots_](ShardEngine& there) {
-               there.change_feeds().sources =
-                   std::make_unique<ChangeSources>(there, number, remote_slots, send);
-             });
+    env_.handle(shard).run_or_post([number, send = std::move(send), remote_slots = remote_slots_,
+                                    all = feeds_](ShardEnv& there) {
+      ChangeFeeds& feeds = all.of(there);
+      feeds.sources = std::make_unique<ChangeSources>(there, feeds, number, remote_slots, send);
+    });
   }
-  second_ = engine_.loop().start_timer(kStreamTickUs, kStreamTickUs, [this] { each_second(); });
-}
-
-// Runs `work` on that shard: at once if it is this one, as ShardEngine::on_every_shard() does.
-void ReplicationStream::on_shard(ShardHandle shard, const std::function<void(ShardEngine&)>& work) {
-  if (shard.is_own()) {
-    work(engine_);
-  } else {
-    shard.post(work);
-  }
+  second_ = env_.loop().start_timer(kStreamTickUs, kStreamTickUs, [this] { each_second(); });
 }
 
 // Ends the stream and disconnects all replicas. They then need a full resynchronisation.
@@ -201,28 +198,25 @@ void ReplicationStream::end() {
   syncing_.clear();
   flushed_.clear();
   // This may run inside a callback of one of the timers, so they are destroyed later.
-  engine_.loop().post([note_flush = std::move(flush_timer_), second = std::move(second_)] {});
+  env_.loop().post([note_flush = std::move(flush_timer_), second = std::move(second_)] {});
   backlog_ = {};
-  id_ = cluster::random_hex(engine_.random(), 20);
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    on_shard(engine_.engine(shard),
-             [](ShardEngine& there) { there.change_feeds().sources = nullptr; });
-  }
+  id_ = cluster::random_hex(env_.random(), 20);
+  feeds_.run_on_all([](ChangeFeeds& each) { each.sources = nullptr; });
 }
 
 // ---- full resynchronisation
 
 void ReplicationStream::begin_full_sync() {
   writing_rdb_ = true;
-  engine_.on_every_shard_async<bool>(
-      [](ShardEngine& each, ShardEngine::Continuation<bool> begun) {
-        if (each.change_feeds().sources == nullptr) return;  // the stream has ended
-        each.change_feeds().sources->begin_full_sync(
+  env_.on_every_shard_async<bool>(
+      [feeds = feeds_](ShardEnv& each, Continuation<bool> begun) {
+        if (feeds.of(each).sources == nullptr) return;  // the stream has ended
+        feeds.of(each).sources->begin_full_sync(
             [begun = std::move(begun)]() mutable { begun(true); });
       },
       [this, number = number_](const auto&) {
         // Posting puts this after the batches that the shards have already sent.
-        engine_.loop().post([this, number] {
+        env_.loop().post([this, number] {
           if (running_ && number == number_) write_rdb();
         });
       });
@@ -250,10 +244,10 @@ void ReplicationStream::write_rdb() {
     replicas_.begin_at(replica.client, offset, prefix);
     syncing_.push_back(replica.client);
   }
-  ServerControl& control = engine_.control();
+  ServerControl& control = env_.control();
   control.executor().post([this, &control, number = number_] {
     control.make_dump(DumpFor::replica, [this, number](auto rdb) {
-      engine_.loop().post([this, number, rdb = std::move(rdb)]() mutable {
+      env_.loop().post([this, number, rdb = std::move(rdb)]() mutable {
         if (running_ && number == number_) on_rdb_written(std::move(rdb));
       });
     });
@@ -261,16 +255,16 @@ void ReplicationStream::write_rdb() {
 }
 
 void ReplicationStream::on_rdb_written(runtime::Result<std::shared_ptr<runtime::File>> rdb) {
-  engine_.on_every_shard<bool>(
-      [](ShardEngine& each) {
-        if (each.change_feeds().sources != nullptr) each.change_feeds().sources->end_full_sync();
+  env_.on_every_shard<bool>(
+      [feeds = feeds_](ShardEnv& each) {
+        if (feeds.of(each).sources != nullptr) feeds.of(each).sources->end_full_sync();
         return true;
       },
       [](const auto&) {});
   base_failed_us_.reset();
   if (!rdb) {
     spdlog::error("The RDB file for replicas could not be written: {}", rdb.error().message);
-    base_failed_us_ = engine_.loop().clock().monotonic_us();
+    base_failed_us_ = env_.loop().clock().monotonic_us();
   }
   for (const uint64_t client : std::exchange(syncing_, {})) {
     if (rdb) {
@@ -294,14 +288,13 @@ void ReplicationStream::on_batch(unsigned shard, size_t source, const ShardChang
   }
   // A flush while the link is down begins a full resynchronisation. Passing it on would leave the
   // replicas with a part of the keys, and would empty a master that is also our replica.
-  const auto& master = engine_.cluster().view().followed();
-  if (!batch.flushed.empty() && master &&
-      !engine_.role().master_link().is_link_up(master->linked)) {
+  const auto& master = env_.cluster().view().followed();
+  if (!batch.flushed.empty() && master && !env_.role().master_link().is_link_up(master->linked)) {
     spdlog::warn("Resynchronising with the master: replicas of this node are disconnected");
     return end();
   }
-  engine_.engine(shard).post([source, number = number_](ShardEngine& there) {
-    const auto& sources = there.change_feeds().sources;
+  feeds_.post(shard, [source, number = number_](ChangeFeeds& there) {
+    const auto& sources = there.sources;
     if (sources != nullptr && sources->number() == number) sources->acknowledge_batch(source);
   });
   for (const uint16_t db : batch.flushed) note_flush(db);
@@ -318,13 +311,13 @@ void ReplicationStream::on_batch(unsigned shard, size_t source, const ShardChang
 
 // A stream with a single source needs no barrier.
 bool ReplicationStream::is_consistent_cut(const ShardChanges::Batch& batch) {
-  if (std::exchange(is_batch_outdated_, false) || !batch.is_complete || engine_.shards() > 1 ||
-      is_server_syncing_ || !flushed_.empty() || engine_.placement().is_changing()) {
+  if (std::exchange(is_batch_outdated_, false) || !batch.is_complete || env_.shards() > 1 ||
+      is_server_syncing_ || !flushed_.empty() || env_.placement().is_changing()) {
     return false;
   }
-  if (!engine_.clustered()) return true;
-  return engine_.cluster().view().groups().all().size() == 1 && remote_slots_.empty() &&
-         !engine_.change_feeds().sources->is_catching_up();
+  if (!env_.clustered()) return true;
+  return env_.cluster().view().groups().all().size() == 1 && remote_slots_.empty() &&
+         !feeds_.local().sources->is_catching_up();
 }
 
 void ReplicationStream::end_transaction() {
@@ -382,19 +375,19 @@ void ReplicationStream::cluster_changed() {
     spdlog::warn("Slots have moved: replicas of this node need a full resynchronisation");
     return end();
   }
-  if (databases_ != engine_.databases()) {
+  if (databases_ != env_.databases()) {
     if (writing_rdb_) return end();  // The RDB file might have either numbering.
     append_swaps();
   }
   append_definitions();
-  const auto& users = engine_.cluster().view().users();
+  const auto& users = env_.cluster().view().users();
   if (*std::exchange(users_, users) != *users) append({"PING", kUsersChangedMark});
   send_and_trim();
 }
 
 void ReplicationStream::append_swaps() {
-  const cluster::DatabaseMap& now = engine_.databases();
-  for (unsigned db = 0; db < engine_.settings().databases; ++db) {
+  const cluster::DatabaseMap& now = env_.databases();
+  for (unsigned db = 0; db < env_.settings().databases; ++db) {
     const unsigned other = databases_.shown(now.stored(db));
     if (other == db) continue;
     transaction_.open();
@@ -411,10 +404,10 @@ void ReplicationStream::append_backup_source() {
 void ReplicationStream::append_definitions() {
   if (transaction_.is_open()) return;
   const bool resends = std::exchange(resends_definitions_, false);
-  const void* const libraries = engine_.cluster().view().function_libraries().get();
+  const void* const libraries = env_.cluster().view().function_libraries().get();
   const bool have_changed = std::exchange(libraries_, libraries) != libraries;
-  if (have_changed || (resends && !engine_.functions().all().empty())) append_functions();
-  if (const auto known = indexes_; known != engine_.cluster().view().search_indexes()) {
+  if (have_changed || (resends && !functions_.all().empty())) append_functions();
+  if (const auto known = indexes_; known != env_.cluster().view().search_indexes()) {
     append_indexes(*known);
   }
   if (resends) append_indexes({});
@@ -422,30 +415,30 @@ void ReplicationStream::append_definitions() {
 
 // Redis before 7.0 has no functions and refuses this command.
 void ReplicationStream::append_functions() {
-  append({"FUNCTION", "RESTORE", seal_payload(engine_.functions().encode()), "FLUSH"});
+  append({"FUNCTION", "RESTORE", seal_payload(functions_.encode()), "FLUSH"});
 }
 
 void ReplicationStream::append_indexes(const cluster::SharedTexts& known) {
-  indexes_ = engine_.cluster().view().search_indexes();
+  indexes_ = env_.cluster().view().search_indexes();
   const std::string commands = index_commands_between(known, *indexes_);
   if (commands.empty()) return;
-  select(engine_.databases().stored(0));
+  select(env_.databases().stored(0));
   backlog_.append(commands);
 }
 
 // ---- flushes
 
 void ReplicationStream::note_flush(uint16_t db) {
-  flushed_[db] = engine_.loop().clock().monotonic_us();
+  flushed_[db] = env_.loop().clock().monotonic_us();
   if (flush_timer_ != nullptr) return;
   flush_timer_ =
-      engine_.loop().start_timer(kFlushQuietUs, kFlushQuietUs, [this] { append_flushes(); });
+      env_.loop().start_timer(kFlushQuietUs, kFlushQuietUs, [this] { append_flushes(); });
 }
 
 // Sends FLUSHDB for each database whose slot flushes have stopped. The keys that it has now,
 // because they are new or were not flushed, are then sent again.
 void ReplicationStream::append_flushes() {
-  const uint64_t now = engine_.loop().clock().monotonic_us();
+  const uint64_t now = env_.loop().clock().monotonic_us();
   std::vector<uint16_t> quiet;
   for (const auto& [db, at] : flushed_) {
     if (now - at >= kFlushQuietUs) quiet.push_back(db);
@@ -456,13 +449,13 @@ void ReplicationStream::append_flushes() {
     is_batch_outdated_ = true;
     select(db);
     append({"FLUSHDB"});
-    if (db == engine_.databases().stored(0)) {  // FLUSHDB has dropped the indexes.
+    if (db == env_.databases().stored(0)) {  // FLUSHDB has dropped the indexes.
       indexes_ = std::make_shared<const cluster::SharedTexts>();
       append_definitions();
     }
-    engine_.on_every_shard<bool>(
-        [db](ShardEngine& each) {
-          const auto& sources = each.change_feeds().sources;
+    env_.on_every_shard<bool>(
+        [db, feeds = feeds_](ShardEnv& each) {
+          const auto& sources = feeds.of(each).sources;
           return sources == nullptr || sources->note_all(db);
         },
         [this, number = number_](const std::vector<bool>& all) {
@@ -482,7 +475,7 @@ void ReplicationStream::append_flushes() {
 
 void ReplicationStream::send_and_trim() {
   replicas_.send_appended();
-  const uint64_t kept = std::min(backlog_.end(), engine_.settings().replication_backlog_bytes);
+  const uint64_t kept = std::min(backlog_.end(), env_.settings().replication_backlog_bytes);
   backlog_.discard_before(
       std::min({backlog_.end() - kept, replicas_.first_needed(), restore_points_.first_needed()}));
   own_multis_.erase(own_multis_.begin(), own_multis_.lower_bound(backlog_.begin()));
@@ -495,12 +488,9 @@ void ReplicationStream::pace_pieces() {
   const uint64_t unread = backlog_.end() - std::min(backlog_.end(), replicas_.first_needed());
   const bool paused = unread > (pieces_paused_ ? kPieceWindowBytes / 2 : kPieceWindowBytes);
   if (std::exchange(pieces_paused_, paused) == paused) return;
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    on_shard(engine_.engine(shard), [paused](ShardEngine& there) {
-      if (there.change_feeds().sources != nullptr)
-        there.change_feeds().sources->pause_pieces(paused);
-    });
-  }
+  feeds_.run_on_all([paused](ChangeFeeds& each) {
+    if (each.sources != nullptr) each.sources->pause_pieces(paused);
+  });
 }
 
 void ReplicationStream::each_second() {
@@ -524,8 +514,8 @@ ReplicationStreamStats ReplicationStream::stats() const {
           .refused_partial_syncs = refused_partial_syncs_,
           .backups = restore_points_.connected_backups(),
           .backup_time_ms = last_restore_point_.time_ms(),
-          .has_base_failed = base_failed_us_ && engine_.loop().clock().monotonic_us() <
-                                                    *base_failed_us_ + kBaseFailureUs,
+          .has_base_failed = base_failed_us_ &&
+                             env_.loop().clock().monotonic_us() < *base_failed_us_ + kBaseFailureUs,
           .readers = replicas_.stats()};
 }
 

@@ -119,7 +119,7 @@ runtime::Async<void> RestorePoints::attempt_while_wanted() {
       const StreamBarrier::Outcome outcome = co_await barrier_.pass();
       delay_ms = end_attempt(outcome);
     }
-    co_await runtime::delay(engine_.loop(), delay_ms * 1000);
+    co_await runtime::delay(env_.loop(), delay_ms * 1000);
   }
 }
 

@@ -6,7 +6,7 @@
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/replica_ops.h"
 #include "quorate/storage/store/consensus/election_store.h"
@@ -46,14 +46,14 @@ object::Key key_of(std::string_view id, uint64_t hash_seed) {
   return object::Key::at(location, in.raw(in.remaining()), hash_seed);
 }
 
-const TypeOps& type_ops_in(const ShardEngine& engine, ElementType tag) {
-  return engine.commands().types().of(tag);
+const TypeOps& type_ops_in(const ShardEnv& env, ElementType tag) {
+  return env.commands().types().of(tag);
 }
 
 // An election decides which changes count, and a change of the rules which copy of a key does.
-bool awaits_decision(ShardEngine& engine) {
-  return engine.placement().is_sealed() ||
-         (engine.clustered() && engine.shard_cluster()->terms().has_frozen_tail());
+bool awaits_decision(ShardEnv& env) {
+  return env.placement().is_sealed() ||
+         (env.clustered() && env.shard_cluster()->terms().has_frozen_tail());
 }
 
 // Calls write(KeyCommands&) for the batch's commands of that database.
@@ -68,12 +68,13 @@ void add_to_batch(ShardChanges::Batch& batch, uint16_t db, Write&& write) {
 
 }  // namespace
 
-ShardChanges::ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send)
-    : engine_(engine), slots_(slots), send_(std::move(send)) {
-  engine_.change_feeds().add(*this);
+ShardChanges::ShardChanges(ShardEnv& env, ChangeFeeds& change_feeds, const object::SlotSet& slots,
+                           Send send)
+    : env_(env), change_feeds_(change_feeds), slots_(slots), send_(std::move(send)) {
+  change_feeds_.add(*this);
 }
 
-ShardChanges::~ShardChanges() { engine_.change_feeds().remove(*this); }
+ShardChanges::~ShardChanges() { change_feeds_.remove(*this); }
 
 // ---- changes
 
@@ -100,13 +101,13 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   Change& change = change_of(key);
   if (change.whole) return;
   if (copying_) change.overlaps_copy = true;
-  Entry* const entry = engine_.store().find(key);
+  Entry* const entry = env_.store().find(key);
   const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  change.was_large = elements != nullptr && engine_.store().core().is_large(*elements);
+  change.was_large = elements != nullptr && env_.store().core().is_large(*elements);
   const bool ordered =
-      storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
+      storage::is_visible(entry) && type_ops_in(env_, storage::type_of(entry->state())).ordered;
   // The write may revive a key that has expired here, and that the replica therefore lacks.
-  const bool exists = entry != nullptr && entry->live_at(engine_.store().trusted_now_ms());
+  const bool exists = entry != nullptr && entry->live_at(env_.store().trusted_now_ms());
   if (!exists || (ordered && copying_)) return change.make_whole();
   const coordinator::KeyRef ref{key, entry, true};
   if (element.empty()) {
@@ -119,8 +120,8 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
     if (at != change.elements.end() && at->first == element) return;
     change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
   }
-  type_ops_in(engine_, ref.type())
-      .replica.before_change(change, engine_.scheduler().keys(), ref, element);
+  type_ops_in(env_, ref.type())
+      .replica.before_change(change, env_.scheduler().keys(), ref, element);
 }
 
 ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
@@ -136,7 +137,7 @@ ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
 bool ShardChanges::has_element(const object::Key& key, Entry& entry,
                                std::string_view element) const {
   const coordinator::KeyRef ref{key, &entry, true};
-  return engine_.scheduler().keys().element(ref, element).has_value();
+  return env_.scheduler().keys().element(ref, element).has_value();
 }
 
 void ShardChanges::note_details(const object::Key& key) {
@@ -148,7 +149,7 @@ void ShardChanges::note_whole(const object::Key& key) {
 }
 
 bool ShardChanges::note_all(uint16_t db) {
-  const storage::ShardStore& store = engine_.store();
+  const storage::ShardStore& store = env_.store();
   if (!store.table().has_database(db)) return true;
   const auto& shape = store.shape();
   bool all = true;
@@ -176,10 +177,10 @@ void ShardChanges::begin_full_sync() {
   if (held_ != nullptr) withdraw();
   copying_ = true;
   // The new replica has missed the pieces so far.
-  if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).make_whole();
+  if (transfer_) change_of(key_of(transfer_->id, env_.hash_seed())).make_whole();
   for (auto& [id, change] : changes_) {
     const auto ordered = [this](const auto& of) {
-      return type_ops_in(engine_, Collection::type_of(of.first)).ordered;
+      return type_ops_in(env_, Collection::type_of(of.first)).ordered;
     };
     if (change.whole || std::ranges::any_of(change.elements, ordered)) change.make_whole();
   }
@@ -187,7 +188,7 @@ void ShardChanges::begin_full_sync() {
 
 void ShardChanges::end_full_sync() {
   copying_ = false;
-  for (const std::string& id : postponed_) change_of(key_of(id, engine_.hash_seed()));
+  for (const std::string& id : postponed_) change_of(key_of(id, env_.hash_seed()));
   if (has_piece_to_send()) schedule_send();
 }
 
@@ -200,10 +201,10 @@ void ShardChanges::pause_pieces(bool paused) {
 
 void ShardChanges::schedule_send() {
   if (sending_ || std::exchange(send_scheduled_, true)) return;
-  const uint64_t delay_us_min = awaits_decision(engine_) ? kUndecidedDelayUs : kBatchDelayUs;
+  const uint64_t delay_us_min = awaits_decision(env_) ? kUndecidedDelayUs : kBatchDelayUs;
   const uint64_t delay_us =
       std::clamp(repeated_bytes_ / kRepeatedBytesPerUs, delay_us_min, kRepeatDelayUsMax);
-  engine_.run_after(delay_us, [this, alive = std::weak_ptr(alive_)] {
+  env_.run_after(delay_us, [this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) send();
   });
 }
@@ -214,7 +215,7 @@ void ShardChanges::acknowledge_batch() {
 }
 
 StreamLag ShardChanges::flush() {
-  if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_decision(engine_))
+  if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_decision(env_))
     return StreamLag::large;
   send();
   if (has_large_key()) return StreamLag::large;
@@ -225,7 +226,7 @@ void ShardChanges::send() {
   send_scheduled_ = false;
   // Keys that expired while the batch in flight was built go into the next one.
   if (sending_) return;
-  if (awaits_decision(engine_)) return schedule_send();
+  if (awaits_decision(env_)) return schedule_send();
   HeldBatch held{{}, {}, transfer_ || has_piece_to_send()};
   Batch& batch = held.batch;
   repeated_bytes_ = 0;
@@ -244,21 +245,21 @@ void ShardChanges::send() {
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
   batch.is_complete = has_sent_whole_state();
   sending_ = true;
-  if (!engine_.clustered()) return send_(std::move(batch));
+  if (!env_.clustered()) return send_(std::move(batch));
   send_when_committed(std::move(held));
 }
 
 // A replica that catches up gets the changes in any order.
 bool ShardChanges::has_sent_whole_state() const {
-  if (!changes_.empty() || has_large_key() || engine_.scheduler().lock_table().has_transactions())
+  if (!changes_.empty() || has_large_key() || env_.scheduler().lock_table().has_transactions())
     return false;
-  return !engine_.clustered() || (engine_.store().elections().intents().all().empty() &&
-                                  !engine_.shard_cluster()->catch_up().behind());
+  return !env_.clustered() || (env_.store().elections().intents().all().empty() &&
+                               !env_.shard_cluster()->catch_up().behind());
 }
 
 void ShardChanges::send_when_committed(HeldBatch held) {
   held_ = std::make_shared<HeldBatch>(std::move(held));
-  engine_.shard_cluster()->terms().when_all_committed(
+  env_.shard_cluster()->terms().when_all_committed(
       [this, weak = std::weak_ptr(held_)](bool has_committed) {
         if (weak.expired()) return;
         if (!has_committed) return withdraw();
@@ -271,7 +272,7 @@ void ShardChanges::send_held() { send_(std::move(std::exchange(held_, nullptr)->
 // The keys of the held batch are sent again as a whole, in whatever state they have by then.
 void ShardChanges::withdraw() {
   const std::shared_ptr<HeldBatch> held = std::exchange(held_, nullptr);
-  for (const std::string& id : held->ids) change_of(key_of(id, engine_.hash_seed())).make_whole();
+  for (const std::string& id : held->ids) change_of(key_of(id, env_.hash_seed())).make_whole();
   for (const uint16_t db : held->batch.flushed) {
     if (!std::ranges::contains(flushed_, db)) flushed_.push_back(db);
   }
@@ -280,17 +281,17 @@ void ShardChanges::withdraw() {
 }
 
 void ShardChanges::write(Batch& batch, const std::string& id) {
-  const object::Key key = key_of(id, engine_.hash_seed());
+  const object::Key key = key_of(id, env_.hash_seed());
   const auto at = changes_.find(id);
   if (at->second.is_waiting) return;
-  if (engine_.store().find(key) == nullptr && engine_.store().needs_load(key)) {
+  if (env_.store().find(key) == nullptr && env_.store().needs_load(key)) {
     at->second.is_waiting = true;
     return load(key, id);
   }
   if (holds_back(key, id, at->second)) return;
   KeyChanges changes = std::move(at->second);
   changes_.erase(at);  // This comes first, because opening an expired key records a new change.
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  coordinator::KeySpace& space = env_.scheduler().keys();
   add_to_batch(batch, key.db, [&](KeyCommands& commands) {
     if (transfer_ && transfer_->id == id) {
       const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
@@ -300,13 +301,13 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
       changes.make_whole();
     }
     if (postponed_.erase(id) != 0) changes.make_whole();
-    if (engine_.placement().is_obsolete(key) &&
+    if (env_.placement().is_obsolete(key) &&
         !space.open(key, coordinator::KeySpace::Touch::no).exists) {
       batch.bytes += batch.moved.emplace_back(key.name).size();
       return;
     }
     if (must_postpone(key, changes) ||
-        !write_commands(commands, engine_.commands().types(), space, key, changes))
+        !write_commands(commands, env_.commands().types(), space, key, changes))
       postponed_.insert(id);
     const size_t repeated = std::exchange(commands.repeated_bytes, 0);
     if (repeated >= kPacedValueBytesMin) repeated_bytes_ += repeated;
@@ -315,11 +316,11 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
 
 // On a lone node the pieces take effect under a lock. A value of less than one piece is whole.
 bool ShardChanges::is_incomplete(const object::Key& key) const {
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   if (storage::is_being_replaced(store.elections().intents(), key)) return true;
-  if (engine_.clustered()) return false;
+  if (env_.clustered()) return false;
   const Entry* const entry = store.find(key);
-  return engine_.scheduler().lock_table().closed(key) && storage::is_visible(entry) &&
+  return env_.scheduler().lock_table().closed(key) && storage::is_visible(entry) &&
          entry->collection() != nullptr && entry->memory_bytes() >= part_bytes(store) / 2;
 }
 
@@ -331,12 +332,12 @@ bool ShardChanges::holds_back(const object::Key& key, const std::string& id, Cha
     const bool is_transferred = postponed_.contains(id) || (transfer_ && transfer_->id == id);
     const bool has_pending_keys = transfer_ || !postponed_.empty() || !incomplete_.empty();
     if (!change.was_large || is_transferred || !has_pending_keys ||
-        storage::is_visible(engine_.store().find(key))) {
+        storage::is_visible(env_.store().find(key))) {
       return false;
     }
   }
   change.is_waiting = true;
-  engine_.run_after(kBatchDelayUs, [this, id, alive = std::weak_ptr(alive_)] {
+  env_.run_after(kBatchDelayUs, [this, id, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) end_wait(id);
   });
   return true;
@@ -359,32 +360,31 @@ void ShardChanges::write_piece(Batch& batch) {
     last_transferred_ = next == postponed_.end() ? *postponed_.begin() : *next;
   }
   const std::string& id = last_transferred_;
-  const object::Key key = key_of(id, engine_.hash_seed());
-  if (engine_.store().find(key) == nullptr) return void(change_of(key));
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  const object::Key key = key_of(id, env_.hash_seed());
+  if (env_.store().find(key) == nullptr) return void(change_of(key));
+  coordinator::KeySpace& space = env_.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   const bool ready =
       transfer_ ? transfer_->pieces.can_continue(ref) : is_sent_in_pieces(space, ref);
   if (!ready || changes_.contains(id)) return void(change_of(key));
   if (!transfer_) {
-    transfer_ = Transfer{id, KeyTransfer(type_ops_in(engine_, ref.type()), ref)};
+    transfer_ = Transfer{id, KeyTransfer(type_ops_in(env_, ref.type()), ref)};
     postponed_.erase(id);
   }
   add_to_batch(batch, key.db, [&](KeyCommands& commands) {
-    if (transfer_->pieces.write_piece(commands, space, ref, piece_bytes(engine_)))
-      transfer_.reset();
+    if (transfer_->pieces.write_piece(commands, space, ref, piece_bytes(env_))) transfer_.reset();
   });
 }
 
 bool ShardChanges::must_postpone(const object::Key& key, const KeyChanges& changes) const {
-  const Entry* const entry = copying_ && changes.whole ? engine_.store().find(key) : nullptr;
+  const Entry* const entry = copying_ && changes.whole ? env_.store().find(key) : nullptr;
   return storage::is_visible(entry) &&
-         type_ops_in(engine_, storage::type_of(entry->state())).ordered &&
+         type_ops_in(env_, storage::type_of(entry->state())).ordered &&
          entry->memory_bytes() > kSmallBytesMax;
 }
 
 void ShardChanges::load(const object::Key& key, const std::string& id) {
-  engine_.store().load(key, [this, id, alive = std::weak_ptr(alive_)](const auto& status) {
+  env_.store().load(key, [this, id, alive = std::weak_ptr(alive_)](const auto& status) {
     if (alive.expired()) return;
     if (!status) {  // The key is unreadable.
       changes_.erase(id);

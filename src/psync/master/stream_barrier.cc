@@ -25,8 +25,8 @@ runtime::Async<StreamBarrier::Outcome> StreamBarrier::pass() {
   const SnapshotRequest prepare{.step = SnapshotRequest::Step::prepare_restore_point,
                                 .pause_us = point_pause_ms(failed_pauses_) * 1000,
                                 .for_replica = true};
-  barrier_ =
-      std::make_unique<SnapshotBarrier>(engine_, prepare, [this] { return is_stream_unchanged(); });
+  barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare,
+                                               [this] { return is_stream_unchanged(); });
   SnapshotResponse response = co_await barrier_->pass();
   end_barrier();
   if (!response.is_refusal()) {
@@ -44,7 +44,7 @@ runtime::Async<StreamBarrier::Outcome> StreamBarrier::pass() {
 bool StreamBarrier::is_stream_unchanged() {
   const StreamState state = state_();
   if (std::exchange(observed_, state) == state) return !state.flush_pending;
-  observed_ms_ = engine_.loop().clock().wall_ms();
+  observed_ms_ = env_.loop().clock().wall_ms();
   return false;
 }
 

@@ -17,14 +17,14 @@ void StreamFlush::start(Done done) {
 }
 
 runtime::Async<void> StreamFlush::run() {
-  const runtime::Clock& clock = engine_.loop().clock();
+  const runtime::Clock& clock = env_.loop().clock();
   const uint64_t deadline_us = clock.monotonic_us() + kTimeoutUs;
   const SnapshotRequest prepare{.step = SnapshotRequest::Step::prepare_restore_point,
                                 .pause_us = kStreamFlushPauseUs,
                                 .for_replica = true};
   runtime::Status status;
   while (stream_.has_replicas()) {
-    barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare,
+    barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare,
                                                  [this] { return !stream_.has_pending_flushdb(); });
     const SnapshotResponse outcome = co_await barrier_->pass();
     end_barrier();
@@ -33,10 +33,10 @@ runtime::Async<void> StreamFlush::run() {
       status = runtime::fail(outcome.bytes);
       break;
     }
-    co_await runtime::delay(engine_.loop(), kStreamFlushPauseUs);
+    co_await runtime::delay(env_.loop(), kStreamFlushPauseUs);
   }
   // A waiter may start the next flush, which destroys this coroutine.
-  engine_.loop().post([waiters = std::exchange(waiters_, {}), status]() mutable {
+  env_.loop().post([waiters = std::exchange(waiters_, {}), status]() mutable {
     for (Done& done : waiters) done(status);
   });
 }

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/psync/master/replication_stream.h"
 
@@ -63,11 +63,12 @@ void add_stream_stats(StreamReport report, OtherStreams& streams) {
   if (!report.stream.readers.empty()) streams.outgoing.push_back(std::move(report.stream));
 }
 
-void flush_own_stream(ShardEngine& engine, std::function<void(const runtime::Status&)> done) {
-  engine.on_every_shard_async<runtime::Status>(
-      [](ShardEngine& each, ShardEngine::Continuation<runtime::Status> flushed) {
+void flush_own_stream(ShardEnv& env, Sharded<ReplicationStream> streams,
+                      std::function<void(const runtime::Status&)> done) {
+  env.on_every_shard_async<runtime::Status>(
+      [streams](ShardEnv& each, Continuation<runtime::Status> flushed) {
         if (each.shard() == 0) {
-          each.outgoing().flush(std::move(flushed));
+          streams.of(each).flush(std::move(flushed));
         } else {
           flushed({});
         }
@@ -77,20 +78,19 @@ void flush_own_stream(ShardEngine& engine, std::function<void(const runtime::Sta
 
 }  // namespace
 
-void flush_all_streams(ShardEngine& engine,
+void flush_all_streams(ShardEnv& env, Sharded<ReplicationStream> streams,
                        std::function<void(std::optional<std::string> failure)> done) {
-  flush_own_stream(engine, [&engine, done = std::move(done)](const runtime::Status& own) {
+  flush_own_stream(env, streams, [&env, done = std::move(done)](const runtime::Status& own) {
     if (!own) return done(error_text(own.error()));
-    call_other_nodes(engine, StreamFlushRequest::kService, wire::encode(StreamFlushRequest()),
+    call_other_nodes(env, StreamFlushRequest::kService, wire::encode(StreamFlushRequest()),
                      StreamFlush::kTimeoutUs + kNodeResponseTimeoutUs)
-        .then(
-            [&engine, done](const NodeResponses& others) { done(first_failure(engine, others)); });
+        .then([&env, done](const NodeResponses& others) { done(first_failure(env, others)); });
   });
 }
 
-void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done) {
-  if (!acts_as_one_server(engine)) return done({});
-  call_other_nodes(engine, StreamStatsRequest::kService, wire::encode(StreamStatsRequest()),
+void fetch_other_streams(ShardEnv& env, std::move_only_function<void(OtherStreams)> done) {
+  if (!acts_as_one_server(env)) return done({});
+  call_other_nodes(env, StreamStatsRequest::kService, wire::encode(StreamStatsRequest()),
                    kNodeResponseTimeoutUs)
       .then([done = std::move(done)](const NodeResponses& responses) mutable {
         OtherStreams streams;
@@ -118,18 +118,19 @@ ReplicationStreamStats joined_streams(ReplicationStreamStats own,
   return own;
 }
 
-void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_stream_requests(ShardEnv& env, Sharded<ReplicationStream> streams,
+                           cluster::PeerCalls& calls) {
   calls.serve<StreamStatsRequest, StreamFlushRequest>(
-      [&engine]<class Message>(const object::NodeId&, Message, auto reply) {
+      [&env, streams]<class Message>(const object::NodeId&, Message, auto reply) {
         if constexpr (std::same_as<Message, StreamFlushRequest>) {
-          flush_own_stream(engine, [reply](const runtime::Status& status) {
+          flush_own_stream(env, streams, [reply](const runtime::Status& status) {
             reply({status ? "+OK\r\n" : error_reply(status.error())});
           });
         } else {
           // The other shards are not involved, so a busy one does not delay INFO.
-          engine.engine(0).post([&loop = engine.loop(), reply](ShardEngine& first) {
+          env.handle(0).post([&loop = env.loop(), streams, reply](ShardEnv& first) {
             loop.post(std::bind_front(
-                reply, StreamReport{first.role().master_link(), first.outgoing().stats()}));
+                reply, StreamReport{first.role().master_link(), streams.of(first).stats()}));
           });
         }
       });

@@ -60,12 +60,11 @@ void StreamTransaction::seek_cut() {
 }
 
 runtime::Async<void> StreamTransaction::seek_while_wanted() {
-  const runtime::Clock& clock = engine_.loop().clock();
+  const runtime::Clock& clock = env_.loop().clock();
   while (is_open() && stream_.wants_cut()) {
     const std::optional<uint64_t> awaited = begin_;
     const uint64_t now_us = clock.monotonic_us();
-    co_await runtime::delay(engine_.loop(),
-                            std::max(next_attempt_us_, now_us + kCutDelayUs) - now_us);
+    co_await runtime::delay(env_.loop(), std::max(next_attempt_us_, now_us + kCutDelayUs) - now_us);
     if (begin_ != awaited || !stream_.wants_cut()) continue;
 
     const uint64_t began_us = clock.monotonic_us();

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -45,7 +45,7 @@ class ClusterSurvey::Probe final : private ServerConnection::Owner {
   }
 
  private:
-  runtime::Loop& loop() { return survey_.parts_.engine.loop(); }
+  runtime::Loop& loop() { return survey_.parts_.env.loop(); }
 
   void on_lost(const runtime::Error& error) override {
     end(runtime::fail(connection_.has_connected() ? "the connection has ended" : error.message));
@@ -99,7 +99,7 @@ void ClusterSurvey::hurry() {
 }
 
 void ClusterSurvey::schedule(uint64_t delay_us) {
-  timer_ = parts_.engine.loop().start_timer(delay_us, 0, [this] {
+  timer_ = parts_.env.loop().start_timer(delay_us, 0, [this] {
     const auto timer = std::move(timer_);
     begin();
   });

@@ -18,7 +18,7 @@ void LeftOutCounter::save() {
   saving_ += commands;
   save_later();
   change_settings(
-      engine_,
+      env_,
       [commands](const cluster::MemberList& members) {
         cluster::LeftOut counts = cluster::LeftOut::of(members);
         counts.commands += commands;
@@ -35,14 +35,14 @@ void LeftOutCounter::save() {
 
 void LeftOutCounter::save_later() {
   constexpr uint64_t kIntervalUs = 1'000'000;
-  timer_ = engine_.loop().start_timer(kIntervalUs, 0, [this] {
+  timer_ = env_.loop().start_timer(kIntervalUs, 0, [this] {
     const auto timer = std::move(timer_);
     save();
   });
 }
 
 bool LeftOutCounter::is_unreported() const {
-  return unsaved_ + saving_ != 0 && engine_.cluster().view().left_out().commands == 0;
+  return unsaved_ + saving_ != 0 && env_.cluster().view().left_out().commands == 0;
 }
 
 }  // namespace quorate::redis

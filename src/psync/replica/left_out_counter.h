@@ -2,7 +2,7 @@
 // (cluster/left_out.h).
 //
 // Each update rewrites the member list of every node, so the first command is saved at once and
-// later ones once a second. A failed update is retried. Thread: that of the engine, which outlives
+// later ones once a second. A failed update is retried. Thread: the shard's, which outlives
 // the counter.
 #pragma once
 
@@ -11,7 +11,7 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
@@ -19,8 +19,8 @@ namespace quorate::redis {
 class LeftOutCounter {
  public:
   // `saved` is called after each update.
-  LeftOutCounter(ShardEngine& engine, std::function<void()> saved)
-      : engine_(engine), saved_(std::move(saved)) {}
+  LeftOutCounter(ShardEnv& env, std::function<void()> saved)
+      : env_(env), saved_(std::move(saved)) {}
 
   void count();
   // Starts to save the count now, without waiting for the next second.
@@ -31,7 +31,7 @@ class LeftOutCounter {
  private:
   void save_later();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const std::function<void()> saved_;
   uint64_t unsaved_ = 0, saving_ = 0;
   std::unique_ptr<runtime::Timer> timer_;  // runs for a second after each update

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
@@ -30,7 +30,7 @@ MasterConnection::MasterConnection(const MasterLink::Parts& parts,
 
 MasterConnection::~MasterConnection() = default;
 
-runtime::Loop& MasterConnection::loop() const { return parts_.engine.loop(); }
+runtime::Loop& MasterConnection::loop() const { return parts_.env.loop(); }
 
 void MasterConnection::attach(SourceStreams& streams, SourceStreams::Master& master) {
   streams_ = &streams;
@@ -168,7 +168,7 @@ void MasterConnection::on_rdb_end() {
 
 void MasterConnection::on_stored(const runtime::Result<RdbDownload::Summary>& summary) {
   if (!summary) return owner_.on_unusable("its keys cannot be stored: " + summary.error().message);
-  if (summary->stream_db >= parts_.engine.settings().databases) {
+  if (summary->stream_db >= parts_.env.settings().databases) {
     return owner_.on_unusable(std::string(kTooFewDatabases));
   }
   rdb_position_.db = static_cast<uint16_t>(summary->stream_db);

@@ -7,7 +7,7 @@
 
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/own_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/session/internal/local_client.h"
@@ -32,8 +32,8 @@ constexpr uint64_t kLoggedLeftOutMax = 100;  // per REPLICAOF
 // database.
 class OwnKeyRemoval final : public LocalClient {
  public:
-  explicit OwnKeyRemoval(ShardEngine& engine)
-      : LocalClient(engine.loop(), "master:0"), databases_(engine.settings().databases) {}
+  explicit OwnKeyRemoval(ShardEnv& env)
+      : LocalClient(env.loop(), "master:0"), databases_(env.settings().databases) {}
 
  private:
   void make_requests() override {
@@ -56,10 +56,10 @@ class OwnKeyRemoval final : public LocalClient {
 class MasterLinkImpl final : public MasterLink {
  public:
   explicit MasterLinkImpl(Parts parts) : parts_(std::move(parts)) {
-    parts_.engine.role().set_master_link(&stats_);
+    parts_.env.role().set_master_link(&stats_);
   }
   ~MasterLinkImpl() override {
-    parts_.engine.role().set_master_link(nullptr);
+    parts_.env.role().set_master_link(nullptr);
     for (const auto& download : loading_files_) download->keep_file();
     stop_applier();
   }
@@ -71,7 +71,7 @@ class MasterLinkImpl final : public MasterLink {
   }
 
  private:
-  runtime::Loop& loop() { return parts_.engine.loop(); }
+  runtime::Loop& loop() { return parts_.env.loop(); }
   MasterAddress named() const { return {master_->host, master_->port}; }
 
   void start();
@@ -92,9 +92,8 @@ class MasterLinkImpl final : public MasterLink {
   std::optional<cluster::ReplicatedMaster> master_;  // Set while this node runs the link.
   bool has_master_ = false;  // The cluster has a master, whichever node runs the link.
   MasterLinkStats stats_;
-  runtime::Progress receiving_{parts_.engine.loop().clock(), "Receiving the master's keys",
-                               "bytes"};
-  LeftOutCounter left_out_{parts_.engine, [this] {
+  runtime::Progress receiving_{parts_.env.loop().clock(), "Receiving the master's keys", "bytes"};
+  LeftOutCounter left_out_{parts_.env, [this] {
                              if (masters_ != nullptr) masters_->acknowledge();
                            }};
   uint64_t logged_left_out_ = 0;
@@ -115,12 +114,12 @@ class MasterLinkImpl final : public MasterLink {
 
 void MasterLinkImpl::set_view(const cluster::ClusterView& view) {
   const bool had_master = std::exchange(has_master_, view.followed().has_value());
-  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, parts_.engine.hash_seed());
+  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, parts_.env.hash_seed());
   const bool here = !view.yet_to_join() && view.self_leads(own.slot);
   const auto master = here ? view.followed() : std::nullopt;
   if (here && had_master && !has_master_) {
-    parts_.engine.sessions().open(std::make_unique<OwnKeyRemoval>(parts_.engine),
-                                  kClientIdsFrom + clients_++, InternalClient::yes);
+    parts_.sessions.open(std::make_unique<OwnKeyRemoval>(parts_.env), kClientIdsFrom + clients_++,
+                         InternalClient::yes);
   }
   if (master.has_value() == master_.has_value() && (!master || master->order == master_->order)) {
     return;
@@ -129,7 +128,7 @@ void MasterLinkImpl::set_view(const cluster::ClusterView& view) {
   stop();
   master_ = master;
   stats_ = {};
-  parts_.engine.role().share_link_state();
+  parts_.env.role().share_link_state();
   logged_left_out_ = 0;
   cluster_nodes_.clear();
   ignores_position_ = false;
@@ -194,7 +193,7 @@ void MasterLinkImpl::update_stats() {
     } else if (stats_.down_since_ms == 0) {
       stats_.down_since_ms = loop().clock().wall_ms();
     }
-    parts_.engine.role().share_link_state();
+    parts_.env.role().share_link_state();
     parts_.publish_link(stats_.link == Link::up);
   }
   if (stats_.link == Link::syncing && stats_.sync_bytes > sync_bytes_before) {
@@ -217,10 +216,9 @@ void MasterLinkImpl::open_applier() {
     applier_ = nullptr;
     retry(error.message, recovery == StreamApplier::Recovery::full_resync);
   };
-  auto applier = std::make_unique<StreamApplier>(parts_.engine, master_->order, std::move(handler));
+  auto applier = std::make_unique<StreamApplier>(parts_.env, master_->order, std::move(handler));
   applier_ = applier.get();
-  parts_.engine.sessions().open(std::move(applier), kClientIdsFrom + clients_++,
-                                InternalClient::yes);
+  parts_.sessions.open(std::move(applier), kClientIdsFrom + clients_++, InternalClient::yes);
 }
 
 void MasterLinkImpl::stop_applier() {
@@ -280,7 +278,7 @@ void MasterLinkImpl::load() {
   runtime::log_event(
       runtime::EventKind::restore, runtime::Severity::warning,
       fmt::format("All local keys are replaced by those of the master {}", named().text()));
-  ServerControl& control = parts_.engine.control();
+  ServerControl& control = parts_.env.control();
   control.executor().post([this, &control, names = std::move(files.names)] {
     control.load_dump(names, [this](const runtime::Status& status) {
       loop().post([this, status] { on_loaded(status); });

@@ -4,7 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
@@ -79,7 +79,7 @@ void MasterSet::drop(const std::function<bool(const Link&)>& is_dropped) {
   for (Link& link : links_) {
     if (!is_dropped(link)) continue;
     link.connection->close();
-    parts_.engine.loop().post([old = std::move(link.connection)] {});
+    parts_.env.loop().post([old = std::move(link.connection)] {});
   }
   std::erase_if(links_, [](const Link& link) { return link.connection == nullptr; });
 }
@@ -87,7 +87,7 @@ void MasterSet::drop(const std::function<bool(const Link&)>& is_dropped) {
 void MasterSet::make_streams() {
   std::function<void()> needs_survey;
   if (survey_ != nullptr) needs_survey = [this] { survey_->hurry(); };
-  streams_ = std::make_unique<SourceStreams>(parts_.engine, std::move(needs_survey));
+  streams_ = std::make_unique<SourceStreams>(parts_.env, std::move(needs_survey));
 }
 
 void MasterSet::end_streams() {

@@ -51,8 +51,8 @@ std::vector<std::string_view> keys_in(const CommandTable& commands, Args command
 
 }  // namespace
 
-MasterStream::MasterStream(ShardEngine& engine, StreamPosition position, bool of_cluster)
-    : engine_(engine),
+MasterStream::MasterStream(ShardEnv& env, StreamPosition position, bool of_cluster)
+    : env_(env),
       of_cluster_(of_cluster),
       applied_(std::move(position)),
       first_offset_(applied_.offset),
@@ -95,7 +95,7 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
   if (has_other_meaning(arguments, origin)) return Command{.kind = Kind::other_meaning};
   const auto rewritten = client_form_of(arguments, origin);
   if (rewritten) arguments = *rewritten;
-  const CommandSpec* const spec = engine_.commands().find(arguments);
+  const CommandSpec* const spec = env_.commands().find(arguments);
   KeyIndexes keys;
   const bool known = spec != nullptr && spec->arity_fits(arguments.size()) &&
                      (spec->keys.empty() || keys_of(*spec, arguments, keys));
@@ -109,17 +109,17 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
     if (code == CommandCode::exec) return Command{.kind = Kind::exec};
     if (code == CommandCode::select && known) {
       const auto db = runtime::number_in<uint16_t>(arguments[1]);
-      if (db && *db < engine_.settings().databases) return Command{.kind = Kind::select, .db = *db};
+      if (db && *db < env_.settings().databases) return Command{.kind = Kind::select, .db = *db};
       return runtime::fail(std::string(kTooFewDatabases));
     }
-    const auto kind = of_cluster_ ? kind_in_cluster(engine_.commands(), arguments) : std::nullopt;
+    const auto kind = of_cluster_ ? kind_in_cluster(env_.commands(), arguments) : std::nullopt;
     if (kind) return Command{.kind = *kind};
   }
   if (!known) return Command{.kind = Kind::unknown};
   // In a cluster a large value leaves ahead of the rest of its transaction.
-  const bool ahead = spec->transfers_value && engine_.clustered();
+  const bool ahead = spec->transfers_value && env_.clustered();
   // Within a transaction it would be restored in one turn.
-  const bool in_pieces = spec->restores && is_large_payload(engine_, arguments[3]);
+  const bool in_pieces = spec->restores && is_large_payload(env_, arguments[3]);
   const bool plain = may_be_queued(*spec) && !is_about_all(*spec) && !ahead && !in_pieces;
   const bool has_slot = of_cluster_ && !keys.empty();
   return Command{.kind = plain ? Kind::plain : Kind::alone,
@@ -165,7 +165,7 @@ Args MasterStream::arguments_of(const Command& command, RequestParser& parser) c
 bool MasterStream::shares_key_with_next(const MasterStream& other, uint64_t end) const {
   RequestParser parser;
   const Command& wanted = *other.next();
-  auto keys = keys_in(engine_.commands(), other.arguments_of(wanted, parser));
+  auto keys = keys_in(env_.commands(), other.arguments_of(wanted, parser));
   std::ranges::sort(keys);
   const auto is_wanted = [&](std::string_view key) {
     return std::ranges::binary_search(keys, key);
@@ -173,7 +173,7 @@ bool MasterStream::shares_key_with_next(const MasterStream& other, uint64_t end)
   for (size_t i = taken_; i < commands_.size() && commands_[i].offset < end; ++i) {
     if (commands_[i].slot != wanted.slot) continue;
     const Args arguments = arguments_of(commands_[i], parser);
-    if (std::ranges::any_of(keys_in(engine_.commands(), arguments), is_wanted)) return true;
+    if (std::ranges::any_of(keys_in(env_.commands(), arguments), is_wanted)) return true;
   }
   return false;
 }

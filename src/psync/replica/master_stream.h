@@ -4,7 +4,7 @@
 //   applied ── in the batch that is being applied ── taken ── waiting ── complete ── … ── received
 //
 // The bytes after `complete` are part of a command, or of a transaction without its EXEC. Thread:
-// that of the engine.
+// the shard's.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/psync/replica/stream_position.h"
@@ -58,7 +58,7 @@ class MasterStream {
   };
 
   // `of_cluster` says that the master is part of a Redis Cluster.
-  MasterStream(ShardEngine& engine, StreamPosition position, bool of_cluster);
+  MasterStream(ShardEnv& env, StreamPosition position, bool of_cluster);
 
   // Fails if the bytes are no commands, or select a database that this server lacks.
   runtime::Status receive(std::string_view bytes, ServerKind origin = ServerKind::redis);
@@ -94,7 +94,7 @@ class MasterStream {
  private:
   runtime::Result<Command> classify(Args arguments, ServerKind origin) const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const bool of_cluster_;
   StreamPosition applied_;
   std::string bytes_;

@@ -8,7 +8,7 @@
 
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/own_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/connector.h"
@@ -32,10 +32,10 @@ class PositionRead final : public LocalClient {
  public:
   using Done = std::function<void(const std::optional<StreamPosition>&)>;
 
-  static void run(ShardEngine& engine, uint64_t order, Done done) {
+  static void run(ShardEnv& env, SessionTable& sessions, uint64_t order, Done done) {
     constexpr uint64_t kIdsFrom = uint64_t{3} << 61;  // above those of all other clients
-    engine.sessions().open(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
-                           kIdsFrom + (engine.random().next() >> 3), InternalClient::yes);
+    sessions.open(std::make_unique<PositionRead>(env.loop(), order, std::move(done)),
+                  kIdsFrom + (env.random().next() >> 3), InternalClient::yes);
   }
 
   PositionRead(runtime::Loop& loop, uint64_t order, Done done)
@@ -71,18 +71,18 @@ bool is_from_master(const SyncRequest& request, const ReplicatedMaster& master,
   return request.replication_id == position.replication_id;
 }
 
-void fail_over(ShardEngine& engine, const SyncRequest& request,
+void fail_over(ShardEnv& env, const SyncRequest& request,
                const std::optional<StreamPosition>& position, const AdmissionDone& done) {
   if (!position || position->replication_id != request.replication_id) {
     return done("ERR PSYNC FAILOVER replid must match my replid.");
   }
   // The old master replaces its keys by ours, so it would lose what was left out here.
-  if (const auto is_complete = engine.cluster().view().left_out().check_none(); !is_complete) {
+  if (const auto is_complete = env.cluster().view().left_out().check_none(); !is_complete) {
     spdlog::warn("FAILOVER is refused: {}", is_complete.error().message);
     return done("ERR PSYNC FAILOVER is refused: " + is_complete.error().message);
   }
   change_settings(
-      engine,
+      env,
       [](const cluster::MemberList& members) {
         return std::vector{ReplicatedMaster::none(members)};
       },
@@ -95,24 +95,27 @@ void fail_over(ShardEngine& engine, const SyncRequest& request,
 
 }  // namespace
 
-void admit_replica(ShardEngine& engine, const SyncRequest& request, const AdmissionDone& done) {
-  const auto& followed = engine.cluster().view().followed();
+void admit_replica(ShardEnv& env, SessionTable& sessions, const SyncRequest& request,
+                   const AdmissionDone& done) {
+  const auto& followed = env.cluster().view().followed();
   if (!followed) {
     return done(request.failover ? "ERR PSYNC FAILOVER can't be sent to a master." : "");
   }
-  const auto decide = [&engine, request, done,
+  const auto decide = [&env, request, done,
                        master = *followed](const std::optional<StreamPosition>& position) {
-    if (request.failover) return fail_over(engine, request, position, done);
+    if (request.failover) return fail_over(env, request, position, done);
     if (!position) return done(kNoMasterLink);
     done(is_from_master(request, master, *position) ? kOwnMaster : "");
   };
-  engine.on_every_shard<MasterLinkStats>(
-      [](ShardEngine& each) { return each.role().master_link(); },
-      [&engine, failover = request.failover, done, decide, master = *followed](const auto& shards) {
-        // A master may close the link before it sends PSYNC FAILOVER.
-        if (!failover && !shards[0].is_link_up(master.linked)) return done(kNoMasterLink);
-        PositionRead::run(engine, master.order, decide);
-      });
+  env.on_every_shard<MasterLinkStats>([](ShardEnv& each) { return each.role().master_link(); },
+                                      [&env, &sessions, failover = request.failover, done, decide,
+                                       master = *followed](const auto& shards) {
+                                        // A master may close the link before it sends PSYNC
+                                        // FAILOVER.
+                                        if (!failover && !shards[0].is_link_up(master.linked))
+                                          return done(kNoMasterLink);
+                                        PositionRead::run(env, sessions, master.order, decide);
+                                      });
 }
 
 }  // namespace quorate::redis

@@ -18,12 +18,12 @@ constexpr size_t kShareCommands = 100;
 
 }  // namespace
 
-SourceStreams::SourceStreams(ShardEngine& engine, std::function<void()> needs_survey)
-    : engine_(engine),
+SourceStreams::SourceStreams(ShardEnv& env, std::function<void()> needs_survey)
+    : env_(env),
       order_(needs_survey ? std::make_unique<StreamOrder>(std::move(needs_survey)) : nullptr) {}
 
 SourceStreams::Master& SourceStreams::add(const SourcePosition::Master& position) {
-  masters_.push_back({position.address, {engine_, position.stream, order_ != nullptr}});
+  masters_.push_back({position.address, {env_, position.stream, order_ != nullptr}});
   if (order_ != nullptr) {
     const auto slots = parse_slots(position.slots);
     QUORATE_ASSERT(slots.has_value());

@@ -2,7 +2,7 @@
 // batches. It has one stream, unless the source is a Redis Cluster (stream_order.h).
 //
 // A batch is applied as one transaction. It keeps a transaction of a master whole, unless that has
-// a command that must run alone. Thread: that of the engine.
+// a command that must run alone. Thread: the shard's.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/error.h"
 
@@ -38,7 +38,7 @@ class SourceStreams {
   };
 
   // `needs_survey` is as for StreamOrder, and null unless the source is a Redis Cluster.
-  SourceStreams(ShardEngine& engine, std::function<void()> needs_survey);
+  SourceStreams(ShardEnv& env, std::function<void()> needs_survey);
 
   // The result is valid until it is removed. REQUIRES: the slots are well-formed.
   Master& add(const SourcePosition::Master& position);
@@ -63,7 +63,7 @@ class SourceStreams {
 
   runtime::Result<Stop> take_share(Master& master, Batch& batch, size_t& bytes);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const std::unique_ptr<StreamOrder> order_;
   std::list<Master> masters_;
   bool changed_ = false;

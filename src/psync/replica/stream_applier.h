@@ -25,7 +25,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/error.h"
 #include "quorate/session/internal/local_client.h"
@@ -49,10 +49,10 @@ class StreamApplier final : public LocalClient {
     std::function<void(const runtime::Error&, Recovery)> failed;  // No call follows this one.
   };
 
-  // `order` is ReplicatedMaster::order. REQUIRES: the session belongs to `engine`, and is opened
+  // `order` is ReplicatedMaster::order. REQUIRES: the session belongs to `env`, and is opened
   // with InternalClient::yes.
-  StreamApplier(ShardEngine& engine, uint64_t order, Handler handler)
-      : LocalClient(engine.loop(), "master:0"), order_(order), handler_(std::move(handler)) {}
+  StreamApplier(ShardEnv& env, uint64_t order, Handler handler)
+      : LocalClient(env.loop(), "master:0"), order_(order), handler_(std::move(handler)) {}
 
   // Starts to apply the streams. REQUIRES: Handler::found has been called, and the streams exist
   // until the applier has stopped or failed.

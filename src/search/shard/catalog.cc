@@ -10,7 +10,7 @@
 
 namespace quorate::redis::search {
 
-Catalog::~Catalog() { engine_.store().unsubscribe(storage::StoreEvent::write, *this); }
+Catalog::~Catalog() { env_.store().unsubscribe(storage::StoreEvent::write, *this); }
 
 // Returns the existing index if the text has not changed, and null if the text is malformed.
 std::shared_ptr<LiveIndex> Catalog::index_for(const std::string& text_name, const std::string& text,
@@ -32,7 +32,7 @@ std::shared_ptr<LiveIndex> Catalog::index_for(const std::string& text_name, cons
 }
 
 void Catalog::take(std::shared_ptr<const cluster::SharedTexts> texts) {
-  const uint16_t db = engine_.databases().stored(0);
+  const uint16_t db = env_.databases().stored(0);
   if (texts == texts_ && db == db_) return;
   Indexes indexes;
   aliases_.clear();
@@ -59,9 +59,9 @@ void Catalog::take(std::shared_ptr<const cluster::SharedTexts> texts) {
   db_ = db;
   update_is_building();
   if (indexes_.empty()) {
-    engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+    env_.store().unsubscribe(storage::StoreEvent::write, *this);
   } else {
-    engine_.store().subscribe(storage::StoreEvent::write, *this);
+    env_.store().subscribe(storage::StoreEvent::write, *this);
   }
   if (!indexes_.empty() || !dropped_.empty()) worker_.wake();
 }

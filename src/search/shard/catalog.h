@@ -21,8 +21,7 @@ namespace quorate::redis::search {
 
 class Catalog final : private storage::StoreSubscriber {
  public:
-  Catalog(ShardEngine& engine, Worker& worker)
-      : engine_(engine), worker_(worker), transactions_(engine) {}
+  Catalog(ShardEnv& env, Worker& worker) : env_(env), worker_(worker), transactions_(env) {}
   ~Catalog() override;
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
@@ -61,7 +60,7 @@ class Catalog final : private storage::StoreSubscriber {
                                        uint16_t db);
   void update_is_building();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   Worker& worker_;
   TransactionTrace transactions_;
   std::shared_ptr<const cluster::SharedTexts> texts_;

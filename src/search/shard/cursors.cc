@@ -30,7 +30,7 @@ uint64_t Cursors::open(Cursor cursor) {
     throw Refusal("Too many cursors allocated for index");
   }
   uint64_t id = 0;
-  while (id == 0 || open_.contains(id)) id = engine_.random().below(kIdEnd);
+  while (id == 0 || open_.contains(id)) id = env_.random().below(kIdEnd);
   bytes_ += cursor.bytes;
   const uint64_t user = cursor.user;
   open_.emplace(id, Open{std::move(cursor)});
@@ -42,8 +42,7 @@ Cursor* Cursors::use(uint64_t id, uint64_t user) {
   const auto found = open_.find(id);
   if (found == open_.end() || found->second.cursor.user != user) return nullptr;
   Open& own = found->second;
-  own.idle_timer =
-      engine_.loop().start_timer(own.cursor.idle_ms * 1000, 0, [this, id] { close(id); });
+  own.idle_timer = env_.loop().start_timer(own.cursor.idle_ms * 1000, 0, [this, id] { close(id); });
   return &own.cursor;
 }
 

@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "search/base/argument_reader.h"
 #include "search/base/value.h"
@@ -52,7 +52,7 @@ Cursor parse_cursor_options(ArgumentReader& in);
 
 class Cursors {
  public:
-  explicit Cursors(ShardEngine& engine) : engine_(engine) {}
+  explicit Cursors(ShardEnv& env) : env_(env) {}
 
   // Returns the id of the new cursor. Throws a Refusal beyond a limit.
   uint64_t open(Cursor cursor);
@@ -68,7 +68,7 @@ class Cursors {
     std::unique_ptr<runtime::Timer> idle_timer = nullptr;
   };
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   std::map<uint64_t, Open> open_;
   size_t bytes_ = 0;
 };

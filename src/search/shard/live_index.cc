@@ -85,7 +85,7 @@ void LiveIndex::set_failure(std::string_view key, const std::string& failure) {
 
 // While a colocation rule moves a key, this shard may have its old copy, its new one, both or none.
 std::vector<object::Key> LiveIndex::copies_of(std::span<const std::string> names) const {
-  const KeyPlacement& placement = worker_.engine().placement();
+  const KeyPlacement& placement = worker_.env().placement();
   std::vector<object::Key> keys;
   for (const std::string& name : names) {
     const object::Key key = key_of(name);
@@ -95,7 +95,7 @@ std::vector<object::Key> LiveIndex::copies_of(std::span<const std::string> names
       keys.push_back(key);
     }
   }
-  const storage::StoreShape& shape = worker_.engine().store().shape();
+  const storage::StoreShape& shape = worker_.env().store().shape();
   std::erase_if(keys, [&](const object::Key& key) { return !shape.owns(key.slot); });
   return keys;
 }
@@ -106,7 +106,7 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
   std::vector<KeyValues> read(keys.size());
   try {
     worker_.visit_keys(keys, pace_, [&](size_t i) {
-      KeyReader reader(worker_.engine().scheduler().keys(), keys[i], *definition_);
+      KeyReader reader(worker_.env().scheduler().keys(), keys[i], *definition_);
       if (!reader.exists()) return;
       try {
         if (!reader.passes_filter()) return;
@@ -151,7 +151,7 @@ void LiveIndex::index_dirty_keys() {
 }
 
 void LiveIndex::refresh() {
-  const uint64_t due_ms = worker_.engine().store().due_ms();
+  const uint64_t due_ms = worker_.env().store().due_ms();
   for (const auto& [expiry_ms, id] : index_.expiries()) {
     if (expiry_ms > due_ms) break;
     mark_dirty(index_.document(id).key);
@@ -183,7 +183,7 @@ void LiveIndex::build_some() {
   runtime::Result<Position> reached;
   worker_.wait([&](const std::function<void()>& done) {
     KeyWalk::start(
-        worker_.engine(), {.db = db_, .from = position_, .places_max = kKeysPerWalk},
+        worker_.env(), {.db = db_, .from = position_, .places_max = kKeysPerWalk},
         [&](Position, std::string_view name, storage::ElementType own) {
           if (own == type && definition_->covers(name)) mark_dirty(name);
         },

@@ -29,10 +29,10 @@ class LiveIndex {
   const std::shared_ptr<const Definition>& definition() const { return definition_; }
   Index& index() { return index_; }
   object::Key key_of(std::string_view name) const {
-    return worker_.engine().placement().key(name, db_);
+    return worker_.env().placement().key(name, db_);
   }
   object::Key key_of(const Document& document) const {
-    return object::Key::in_slot(document.slot, document.key, db_, worker_.engine().hash_seed());
+    return object::Key::in_slot(document.slot, document.key, db_, worker_.env().hash_seed());
   }
 
   void mark_dirty(std::string_view key);

@@ -146,7 +146,7 @@ class SelectionRun {
     for (const Match& match : matches)
       keys.push_back(scope_.live.key_of(index_.document(match.id)));
     scope_.worker.visit_keys(keys, scope_.pace, [&](size_t i) {
-      KeyReader reader(scope_.worker.engine().scheduler().keys(), keys[i], index_.definition());
+      KeyReader reader(scope_.worker.env().scheduler().keys(), keys[i], index_.definition());
       const bool has_changed = scope_.live.is_dirty(keys[i]);
       if (!has_changed && reader.exists()) return read(i, reader);
       found_.has_met_change = true;

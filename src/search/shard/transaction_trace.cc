@@ -27,51 +27,51 @@ std::optional<TransactionStamp> TransactionStamp::take_from(std::string& part) {
 // In a cluster, each replica has an intent or the outcome before it has the changes. A lone node
 // has no such records, but keeps all locks until all shards have their changes.
 void TransactionTrace::will_write(const object::Key& key) {
-  if (engine_.clustered()) {
-    if (engine_.store().elections().intents().all().empty()) return;
-    const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-    if (engine_.shards() > 1 || view.groups().all().size() > 1) note_change();
+  if (env_.clustered()) {
+    if (env_.store().elections().intents().all().empty()) return;
+    const cluster::ClusterView& view = *env_.shard_cluster()->view();
+    if (env_.shards() > 1 || view.groups().all().size() > 1) note_change();
     return;
   }
-  if (!engine_.scheduler().lock_table().closed(key)) return;
+  if (!env_.scheduler().lock_table().closed(key)) return;
   locked_.try_emplace(key.id(), object::Key{{}, key.hash, key.slot, key.db});
-  if (!std::exchange(is_awaiting_, true)) engine_.coroutines().start(await_unlocking());
+  if (!std::exchange(is_awaiting_, true)) env_.coroutines().start(await_unlocking());
 }
 
 runtime::Async<void> TransactionTrace::await_unlocking() {
   const auto are_all_unlocked = [this] {
-    const coordinator::SlotLockTable& locks = engine_.scheduler().lock_table();
+    const coordinator::SlotLockTable& locks = env_.scheduler().lock_table();
     const auto is_unlocked = [&locks](const auto& of) { return !locks.closed(of.second); };
     if (erase_if(locked_, is_unlocked) != 0) note_change();
     return locked_.empty();
   };
   while (!locked_.empty()) {
-    co_await engine_.conditions().until(are_all_unlocked, TurnConditions::kNoTimeout);
+    co_await env_.conditions().until(are_all_unlocked, TurnConditions::kNoTimeout);
   }
   is_awaiting_ = false;
 }
 
 void TransactionTrace::note_change() {
-  mark_ = engine_.random().next();
-  changed_us_ = engine_.loop().clock().monotonic_us();
+  mark_ = env_.random().next();
+  changed_us_ = env_.loop().clock().monotonic_us();
 }
 
 TransactionStamp TransactionTrace::stamp() const {
-  if (!locked_.empty()) return {engine_.random().next(), 0};
+  if (!locked_.empty()) return {env_.random().next(), 0};
   if (!changed_us_) return {};
-  return {mark_, engine_.loop().clock().monotonic_us() - *changed_us_};
+  return {mark_, env_.loop().clock().monotonic_us() - *changed_us_};
 }
 
 bool TransactionTrace::has_partial_value(const Definition& index) const {
   const auto is_kept = [this](const object::Key& key) {
-    return engine_.scheduler().lock_table().kept(key);
+    return env_.scheduler().lock_table().kept(key);
   };
   const auto replaces_document = [&](const auto& record) {
     const auto key = storage::replaced_key(record.first, record.second);
-    return key && key->first == engine_.databases().stored(0) && index.covers(key->second);
+    return key && key->first == env_.databases().stored(0) && index.covers(key->second);
   };
   return std::ranges::any_of(locked_ | std::views::values, is_kept) ||
-         std::ranges::any_of(engine_.store().elections().intents().all(), replaces_document);
+         std::ranges::any_of(env_.store().elections().intents().all(), replaces_document);
 }
 
 }  // namespace quorate::redis::search

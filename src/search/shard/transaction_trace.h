@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include "search/index/definition.h"
 
@@ -27,7 +27,7 @@ struct TransactionStamp {
 
 class TransactionTrace {
  public:
-  explicit TransactionTrace(ShardEngine& engine) : engine_(engine) {}
+  explicit TransactionTrace(ShardEnv& env) : env_(env) {}
 
   // Call it before each write of an indexed key.
   void will_write(const object::Key& key);
@@ -39,7 +39,7 @@ class TransactionTrace {
   void note_change();
   runtime::Async<void> await_unlocking();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   uint64_t mark_ = 0;
   std::optional<uint64_t> changed_us_;
   // The keys that transactions of a lone node have changed and still lock, without their names.

@@ -34,8 +34,8 @@ class ExpiredKeysHidden {
 
 }  // namespace
 
-Worker::Worker(ShardEngine& engine, bool& is_runnable, std::function<bool()> background)
-    : engine_(engine),
+Worker::Worker(ShardEnv& env, bool& is_runnable, std::function<bool()> background)
+    : env_(env),
       is_runnable_(is_runnable),
       background_(std::move(background)),
       fiber_(kFiberStackBytes, [this] { run(); }) {}
@@ -46,9 +46,9 @@ void Worker::submit(Job job) {
 }
 
 void Worker::run_slice() {
-  slice_end_us_ = engine_.loop().turn_us() + slice_us_;
+  slice_end_us_ = env_.loop().turn_us() + slice_us_;
   const auto resume = [this] {
-    const ExpiredKeysHidden hidden(engine_.store());
+    const ExpiredKeysHidden hidden(env_.store());
     return fiber_.resume();
   };
   // A task may submit the next job of the same request.
@@ -88,7 +88,7 @@ void Worker::repeat_in_longer_slices(Pace& pace, const std::function<bool()>& at
     pace.check();
   }
   slice_us_ = kSliceUs;
-  slice_end_us_ = std::min(slice_end_us_, engine_.loop().turn_us() + kSliceUs);
+  slice_end_us_ = std::min(slice_end_us_, env_.loop().turn_us() + kSliceUs);
 }
 
 void Worker::wait(const std::function<void(const std::function<void()>& done)>& start) {
@@ -102,7 +102,7 @@ void Worker::wait(const std::function<void(const std::function<void()>& done)>& 
 
 void Worker::visit_keys(std::span<const object::Key> keys, Pace& pace,
                         const std::function<void(size_t)>& visit) {
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   std::vector<size_t> cold;
   for (size_t i = 0; i < keys.size(); ++i) {
     pace.check();  // The visit of one key may take long.

@@ -13,7 +13,7 @@
 #include <span>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/fiber.h"
 
 #include "search/base/pace.h"
@@ -27,10 +27,10 @@ class Worker {
 
   // `background` does a bounded amount of work, and returns whether there is more. The worker keeps
   // `is_runnable` true while run_slice() has something to do.
-  Worker(ShardEngine& engine, bool& is_runnable, std::function<bool()> background);
+  Worker(ShardEnv& env, bool& is_runnable, std::function<bool()> background);
 
-  ShardEngine& engine() { return engine_; }
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  ShardEnv& env() { return env_; }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
   void submit(Job job);
   // Says that there is background work.
@@ -61,9 +61,9 @@ class Worker {
   static constexpr uint64_t kSliceUs = 1000, kSliceUsMax = 64'000;
 
   void run();
-  bool is_slice_over() const { return engine_.loop().turn_us() >= slice_end_us_; }
+  bool is_slice_over() const { return env_.loop().turn_us() >= slice_end_us_; }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   bool& is_runnable_;
   const std::function<bool()> background_;
   std::deque<Job> jobs_;

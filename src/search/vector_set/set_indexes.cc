@@ -5,17 +5,17 @@
 
 namespace quorate::redis::search {
 
-SetIndexes::SetIndexes(ShardEngine& engine, Worker& worker)
-    : engine_(engine),
-      space_(engine.scheduler().keys()),
+SetIndexes::SetIndexes(ShardEnv& env, Worker& worker)
+    : env_(env),
+      space_(env.scheduler().keys()),
       worker_(worker),
-      bytes_by_database_(engine.store().shape().databases) {
+      bytes_by_database_(env.store().shape().databases) {
   space_.set_vector_graphs(this);
 }
 
 SetIndexes::~SetIndexes() {
   space_.set_vector_graphs(nullptr);
-  engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+  env_.store().unsubscribe(storage::StoreEvent::write, *this);
 }
 
 SetIndexes::Indexes::iterator SetIndexes::find(const object::Key& key) {
@@ -24,7 +24,7 @@ SetIndexes::Indexes::iterator SetIndexes::find(const object::Key& key) {
 
 object::Key SetIndexes::key_at(const Place& place) const {
   const auto& [slot, db, name] = place;
-  return object::Key::in_slot(slot, name, db, engine_.hash_seed());
+  return object::Key::in_slot(slot, name, db, env_.hash_seed());
 }
 
 void SetIndexes::schedule(const Place& place) {
@@ -57,7 +57,7 @@ void SetIndexes::prepare(const coordinator::KeyRef& key) {
   if (space_.size(key) <= kElementsMin || find(key.key) != indexes_.end()) return;
   // Nothing announces that a key leaves the memory, so each new index makes room for itself.
   for (const auto& [place, indexed] : indexes_) {
-    if (engine_.store().table().find(key_at(place)) == nullptr) schedule(place);
+    if (env_.store().table().find(key_at(place)) == nullptr) schedule(place);
   }
   const Place place(key.key.slot, key.key.db, key.key.name);
   indexes_[place].index =
@@ -68,7 +68,7 @@ void SetIndexes::prepare(const coordinator::KeyRef& key) {
 // Returns an index that differs from the set only in its dirty elements, or null.
 SetIndex* SetIndexes::verified(VectorSetRef& set) {
   const coordinator::KeyRef& key = set.key();
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   prepare(key);
   const auto at = find(key.key);
   if (at == indexes_.end()) return nullptr;
@@ -86,7 +86,7 @@ SetIndex* SetIndexes::current(VectorSetRef& set) {
   SetIndex* const index = verified(set);
   if (index == nullptr || index->dirty() > set.size() / kScannedPerRead) return nullptr;
   index->read_dirty(set);
-  if (!engine_.store().preparer().is_tentative()) index->clear_dirty();
+  if (!env_.store().preparer().is_tentative()) index->clear_dirty();
   return index;
 }
 
@@ -123,14 +123,14 @@ void SetIndexes::drop(Indexes::iterator at) {
   bytes_by_database_[key_at(at->first).db] -= at->second.counted_bytes;
   dropped_.push_back(std::move(at->second.index));
   indexes_.erase(at);
-  if (indexes_.empty()) engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+  if (indexes_.empty()) env_.store().unsubscribe(storage::StoreEvent::write, *this);
 }
 
 // Works until a Pace would look at the clock. Returns whether the index has more work.
 bool SetIndexes::advance(Indexes::iterator at) {
   const Place place = at->first;
   const object::Key name = key_at(place);
-  storage::ShardStore& store = engine_.store();
+  storage::ShardStore& store = env_.store();
   coordinator::KeyRef key;
   if (store.shape().owns(name.slot) && !store.needs_load(name))
     key = space_.open(name, coordinator::KeySpace::Touch::no);

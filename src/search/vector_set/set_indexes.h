@@ -22,7 +22,7 @@ namespace quorate::redis::search {
 
 class SetIndexes final : public coordinator::VectorGraphs, private storage::StoreSubscriber {
  public:
-  SetIndexes(ShardEngine& engine, Worker& worker);
+  SetIndexes(ShardEnv& env, Worker& worker);
   ~SetIndexes() override;
   SetIndexes(const SetIndexes&) = delete;
   SetIndexes& operator=(const SetIndexes&) = delete;
@@ -58,7 +58,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
   bool advance(Indexes::iterator at);
   void drop(Indexes::iterator at);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   coordinator::KeySpace& space_;
   Worker& worker_;
   Indexes indexes_;

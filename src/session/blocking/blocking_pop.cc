@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/listeners/key_waits.h"
@@ -15,8 +16,8 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/engine/stream_read.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
@@ -55,7 +56,7 @@ std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
 
 Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
   Connection& connection = parts.connection;
-  ShardEngine& engine = connection.engine();
+  DispatchEnv& env = connection.env();
   if (!request.spec->arity_fits(SingleKeyPop(request, 0).request().args.size())) {
     // `numkeys` does not fit the arguments. The command's handler replies with the error.
     Request malformed = request;
@@ -65,11 +66,11 @@ Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
   }
   // A pop that may wait starts only once all earlier requests have their replies. While it waits,
   // push messages are sent at once, and they must not overtake those replies.
-  const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
-  if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
+  const bool may_wait = timeout_of(request, env.loop().clock().wall_ms()).has_value();
+  if (!may_wait && env.clustered() && fits_into_batch(env, request)) {
     return parts.router.run_in_cluster(request);
   }
-  const bool here = !engine.clustered() && engine.scheduler().ready(request.keys);
+  const bool here = !env.clustered() && env.scheduler().ready(request.keys);
   if (connection.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
   if (here) {
     OutputBuffer& out = connection.replies().tail();
@@ -78,16 +79,16 @@ Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
     const bool ended = !is_null_reply(out.view().substr(before));
     if (ended || !may_wait) return Dispatch::go_on;
     out.truncate(before);
-    engine.statistics().uncount_call(*request.spec);
+    env.statistics().uncount_call(*request.spec);
   }
-  engine.coroutines().start(std::make_unique<BlockingPop>(parts, request, here));
+  env.coroutines().start(std::make_unique<BlockingPop>(parts, request, here));
   return Dispatch::go_on;
 }
 
 BlockingPop::BlockingPop(const Parts& parts, const Request& request, bool tried)
     : parts_(parts),
       connection_(parts.connection),
-      engine_(connection_.engine()),
+      env_(connection_.env()),
       finish_(connection_.defer()),
       invalidations_before_(invalidations_of(connection_.client())),
       is_uncounted_(tried) {
@@ -96,7 +97,7 @@ BlockingPop::BlockingPop(const Parts& parts, const Request& request, bool tried)
   copies_.seal();
   keys_.resize(request.spec->pops_first ? request.keys.size() : 1);
   for (KeyState& each : keys_) each.due = !tried;
-  since_ms_ = engine_.loop().clock().wall_ms();
+  since_ms_ = env_.loop().clock().wall_ms();
   timeout_ms_ = timeout_of(request, since_ms_);
   may_wait_ = timeout_ms_.has_value();
   parks_ = may_wait_ && can_park();
@@ -119,7 +120,7 @@ runtime::Async<void> BlockingPop::run() {
   if (state_ == State::ended) co_return;
   end_waits();
   finish_([&](ReplyWriter& writer) { writer.raw(reply); });
-  engine_.tracking().replied_late(connection_.client(), request(), invalidations_before_);
+  env_.tracking().replied_late(connection_.client(), request(), invalidations_before_);
 }
 
 // Returns the reply, which is meaningless if the pop was dropped.
@@ -164,11 +165,11 @@ runtime::Async<void> BlockingPop::follow_moving_keys() {
   is_leaving_keys_ = false;
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
   const runtime::Status status =
-      co_await engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
+      co_await parts_.key_mover.prepare(request().keys, KeyMover::Caller::client);
   if (state_ == State::ended) co_return;
   if (!status) reply_ = error_reply(status.error());
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
-  copies_.follow_rules(engine_.placement());
+  copies_.follow_rules(env_.placement());
   for (KeyState& each : keys_) each.due = each.woken = true;
   parks_ = may_wait_ && can_park();
 }
@@ -198,7 +199,7 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
     if (std::exchange(keys_[i].due, false)) keys.push_back(i);
   }
   // A pop or XREADGROUP has already consumed what it returns, so its reply has no size limit.
-  const size_t bytes_max = spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_);
+  const size_t bytes_max = spec().may_write() ? kUnlimitedBytes : reply_bytes_max(env_);
   StreamReplies streams(request());
   std::string found;
   const size_t step = streams.budget().is_limited() ? 1 : keys.size();
@@ -242,12 +243,12 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
 bool BlockingPop::can_park() const {
   const Destination at = owner_of(0);
   const auto is_there = [&](const object::Key& key) {
-    return engine_.scheduler().shard_of(key.slot) == at.shard &&
-           !engine_.cluster().view().conflict_policies().sloppy(key.name);
+    return env_.scheduler().shard_of(key.slot) == at.shard &&
+           !env_.cluster().view().conflict_policies().sloppy(key.name);
   };
   if (!std::ranges::all_of(request().keys, is_there)) return false;
-  if (!engine_.clustered()) return at.shard != engine_.shard();
-  return request().quorums.empty() && fits_into_batch(engine_, request());
+  if (!env_.clustered()) return at.shard != env_.shard();
+  return request().quorums.empty() && fits_into_batch(env_, request());
 }
 
 // Returns an empty string if the command has had no effect.
@@ -268,7 +269,7 @@ runtime::Async<std::string> BlockingPop::park() {
   }
   for (const object::Key& key : request().keys) {
     if (spec().may_write())
-      connection_.client().written.note(writer_for_wait(engine_, at.node, {}), key.slot);
+      connection_.client().written.note(writer_for_wait(env_, at.node, {}), key.slot);
   }
   if (result.status == PopStatus::unknown) result.reply = kUncertainPop;
   co_return std::move(result.reply);
@@ -277,13 +278,13 @@ runtime::Async<std::string> BlockingPop::park() {
 void BlockingPop::start_parking(const Destination& at,
                                 runtime::Channel<PopParking::Result>::Sender ended) {
   state_ = State::parked;
-  parked_ = {at.shard, engine_.random().next()};
+  parked_ = {at.shard, env_.random().next()};
   PopParking::Command command{parked_.id, at, key(0).slot, spec().may_write(), {}};
   object::ByteWriter(command.fields).varint(since_ms_);
   for (size_t i = 0; i < keys_.size(); ++i) {
     encode_request(SingleKeyPop(request(), i, keys_[i].from).request(), command.fields);
   }
-  auto start = [command = std::move(command), &origin = engine_.loop(),
+  auto start = [command = std::move(command), &origin = env_.loop(),
                 ended = std::move(ended)](PopParking& there) mutable {
     there.start(std::move(command), [&origin, ended](PopParking::Result result) {
       origin.post([ended, result = std::move(result)]() mutable { ended(std::move(result)); });
@@ -300,7 +301,7 @@ void BlockingPop::stop_parking(PopRequest how) {
 
 std::string BlockingPop::reply_to_timeout() {
   if (may_wait_) connection_.waited_in_vain();
-  if (is_uncounted_) engine_.statistics().count_call(spec());
+  if (is_uncounted_) env_.statistics().count_call(spec());
   return std::string(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
 }
 
@@ -335,7 +336,7 @@ void BlockingPop::swap_databases(const DatabaseMove& move) {
 }
 
 void BlockingPop::leave_moving_keys() {
-  const auto moves = [this](const object::Key& key) { return engine_.placement().moves(key); };
+  const auto moves = [this](const object::Key& key) { return env_.placement().moves(key); };
   if (std::ranges::none_of(request().keys, moves)) return;
   is_leaving_keys_ = true;
   wake();
@@ -348,7 +349,7 @@ void BlockingPop::time_out() {
 
 void BlockingPop::check_permissions() {
   if (connection_.client().restricted_as == 0) return;
-  const std::string denial = denial_of(engine_, connection_.client(), request());
+  const std::string denial = parts_.access.denial_of(connection_.client(), request());
   if (!denial.empty()) fail("-" + denial + "\r\n");
 }
 
@@ -383,14 +384,14 @@ bool BlockingPop::is_paused() const {
 void BlockingPop::start_timer() {
   if (*timeout_ms_ == 0 || timer_ != nullptr) return;
   const uint64_t end_ms = since_ms_ + *timeout_ms_;
-  const uint64_t left_ms = end_ms - std::min(end_ms, engine_.loop().clock().wall_ms());
-  timer_ = engine_.loop().start_timer(left_ms * 1000, 0, [this] { time_out(); });
+  const uint64_t left_ms = end_ms - std::min(end_ms, env_.loop().clock().wall_ms());
+  timer_ = env_.loop().start_timer(left_ms * 1000, 0, [this] { time_out(); });
 }
 
 bool BlockingPop::can_try_all_at_once() const {
   const auto is_untried = [](const KeyState& of) { return of.due && !of.woken; };
-  return keys_.size() > 1 && engine_.clustered() && !reads_streams() &&
-         std::ranges::all_of(keys_, is_untried) && fits_into_batch(engine_, request());
+  return keys_.size() > 1 && env_.clustered() && !reads_streams() &&
+         std::ranges::all_of(keys_, is_untried) && fits_into_batch(env_, request());
 }
 
 // Returns whether the reply has no element. If it is the id of a stream's last entry, that id is
@@ -421,8 +422,8 @@ KeyWaits::WakeResult BlockingPop::deferred_result() const {
 
 KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   const SingleKeyPop part(request(), i, keys_[i].from);
-  const bool now = state_ == State::waiting && !is_paused() && !engine_.clustered() &&
-                   engine_.scheduler().ready(part.request().keys);
+  const bool now = state_ == State::waiting && !is_paused() && !env_.clustered() &&
+                   env_.scheduler().ready(part.request().keys);
   if (!now) {
     const KeyWaits::WakeResult result = deferred_result();
     on_filled(i);
@@ -431,7 +432,7 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   OutputBuffer reply;
   connection_.run_here(part.request(), reply);
   if (has_nothing(i, reply.view())) {
-    engine_.statistics().uncount_call(spec());
+    env_.statistics().uncount_call(spec());
     return KeyWaits::WakeResult::nothing;
   }
   reply_ = reply.view();
@@ -445,22 +446,22 @@ void BlockingPop::unblock(bool as_error) {
 }
 
 Destination BlockingPop::owner_of(size_t i) const {
-  if (!engine_.clustered()) return {{}, engine_.scheduler().shard_of(key(i).slot)};
-  return leader_of(engine_, SingleKeyPop(request(), i).request());
+  if (!env_.clustered()) return {{}, env_.scheduler().shard_of(key(i).slot)};
+  return leader_of(env_, SingleKeyPop(request(), i).request());
 }
 
 void BlockingPop::wait_for(size_t i) {
   if (parks_) return;
   const Destination at = owner_of(i);
   keys_[i].waits_at = at;
-  if (!at.node && at.shard == engine_.shard()) {
-    engine_.key_waits().add(
+  if (!at.node && at.shard == env_.shard()) {
+    env_.key_waits().add(
         key(i), awaited_type(spec()), since_ms_, id(), [this, i] { return pop_here(i); },
         awaited_elements(request()));
     // Elements may have arrived meanwhile. They are served later, because the pop must not end
     // before it has registered the waits for its other keys.
-    if (engine_.key_waits().ready()) {
-      engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+    if (env_.key_waits().ready()) {
+      env_.loop().post([&waits = env_.key_waits()] { waits.serve(); });
     }
     return;
   }
@@ -470,8 +471,8 @@ void BlockingPop::wait_for(size_t i) {
 // Waits on another shard, or through that shard on another node. The pop may have ended by the time
 // that the key is filled.
 void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
-  const ShardHandle shard = engine_.engine(at.shard);
-  auto notify_origin = [this, pop = woken_.sender(), &origin = engine_, i, at, key = key(i),
+  const ShardHandle shard = env_.handle(at.shard);
+  auto notify_origin = [this, pop = woken_.sender(), &origin = env_, i, at, key = key(i),
                         name = std::string(key(i).name)](bool filled) {
     origin.loop().post([this, pop, &origin, i, at, key, name, filled]() mutable {
       key.name = name;
@@ -484,7 +485,7 @@ void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
   shard.post([at, key = key(i), name = std::string(key(i).name), type = awaited_type(spec()),
               since_ms = since_ms_, id = id(), took = deferred_result(),
               needed = awaited_elements(request()),
-              notify_origin = std::move(notify_origin)](ShardEngine& there) mutable {
+              notify_origin = std::move(notify_origin)](DispatchEnv& there) mutable {
     key.name = name;
     if (at.node) {
       return there.peer_key_waits().wait(*at.node, key, type, since_ms, std::move(notify_origin),
@@ -509,10 +510,10 @@ void BlockingPop::on_remote_wait_ended(size_t i, bool has_element) {
   }
 }
 
-void BlockingPop::wake_next(ShardEngine& origin, const Destination& at, const object::Key& key) {
-  const ShardHandle shard = origin.engine(at.shard);
+void BlockingPop::wake_next(DispatchEnv& origin, const Destination& at, const object::Key& key) {
+  const ShardHandle shard = origin.handle(at.shard);
   shard.post(
-      [at, key = object::Key(key), name = std::string(key.name)](ShardEngine& there) mutable {
+      [at, key = object::Key(key), name = std::string(key.name)](DispatchEnv& there) mutable {
         key.name = name;
         if (at.node) return there.peer_key_waits().wake_next(*at.node, key);
         there.key_waits().wake(key);
@@ -522,19 +523,19 @@ void BlockingPop::wake_next(ShardEngine& origin, const Destination& at, const ob
 
 // If the pop was woken for an element that it does not take, this wakes the next waiter.
 void BlockingPop::pass_on(size_t i) {
-  if (keys_[i].woken && !reads_streams()) wake_next(engine_, owner_of(i), key(i));
+  if (keys_[i].woken && !reads_streams()) wake_next(env_, owner_of(i), key(i));
 }
 
 void BlockingPop::stop_waiting(size_t i) {
   const auto at = std::exchange(keys_[i].waits_at, std::nullopt);
   if (!at || at->node) return;  // Another node ends the wait by itself.
-  if (at->shard == engine_.shard()) {
-    engine_.key_waits().remove(key(i), id());
+  if (at->shard == env_.shard()) {
+    env_.key_waits().remove(key(i), id());
     return;
   }
-  const ShardHandle shard = engine_.engine(at->shard);
+  const ShardHandle shard = env_.handle(at->shard);
   shard.post(
-      [key = key(i), name = std::string(key(i).name), id = id()](ShardEngine& there) mutable {
+      [key = key(i), name = std::string(key(i).name), id = id()](DispatchEnv& there) mutable {
         key.name = name;
         there.key_waits().remove(key, id);
       });

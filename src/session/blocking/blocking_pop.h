@@ -27,6 +27,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/sharded.h"
 #include "quorate/runtime/async.h"
 #include "quorate/session/connection/client_pause.h"
@@ -36,12 +37,17 @@
 
 namespace quorate::redis {
 
+class AccessControl;
+class KeyMover;
+
 class BlockingPop {
  public:
   struct Parts {
     Connection& connection;
     RequestRouter& router;
     const ClientPause& pause;
+    AccessControl& access;
+    KeyMover& key_mover;
     Sharded<PopParking> parking;
     BlockingPop*& current;  // It points to the connection's pop for as long as that lasts.
   };
@@ -121,14 +127,14 @@ class BlockingPop {
   void wait_for(size_t i);
   void wait_elsewhere(size_t i, const Destination& at);
   void on_remote_wait_ended(size_t i, bool has_element);
-  static void wake_next(ShardEngine& origin, const Destination& at, const object::Key& key);
+  static void wake_next(DispatchEnv& origin, const Destination& at, const object::Key& key);
   void pass_on(size_t i);
   void stop_waiting(size_t i);
   void end_waits();
 
   const Parts parts_;
   Connection& connection_;  // kept alive by finish_
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   RequestCopies copies_;
   Finish finish_;  // null when the pop has ended
   State state_ = State::trying;

@@ -6,7 +6,7 @@
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
@@ -14,7 +14,7 @@
 
 namespace quorate::redis {
 
-uint64_t ParkedPops::now_us() const { return engine_.loop().clock().monotonic_us(); }
+uint64_t ParkedPops::now_us() const { return env_.loop().clock().monotonic_us(); }
 
 // ---- requests
 
@@ -43,12 +43,12 @@ ParkedPops::PopRef ParkedPops::decode(std::string_view fields) {
   pop->receipt = coordinator::ReceiptId::decode(in);
   pop->since_ms = in.varint();
   const auto is_here = [this](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot);
+    return env_.store().shape().owns(key.slot);
   };
   std::vector<std::string_view> args;
   do {
     DecodedKeys keys;
-    const auto part = decode_keyed_request(in, engine_, args, keys);
+    const auto part = decode_keyed_request(in, env_, args, keys);
     const bool is_valid = part && part->spec->has(command_flag::kBlocking) &&
                           part->spec->type != nullptr && std::ranges::all_of(keys, is_here);
     if (!is_valid) return nullptr;
@@ -66,7 +66,7 @@ std::string ParkedPops::status_of(const Pop& pop) const {
   const bool waits = pop.status == PopStatus::waiting;
   std::string response(1, static_cast<char>(is_idle || waits ? pop.status : PopStatus::unknown));
   if (is_idle && pop.from) {
-    const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
+    const auto& write_quorum = env_.shard_cluster()->replicator().write_quorum();
     object::ByteWriter(response).varint(write_quorum.first_pending_turn() - 1);
   }
   return response;
@@ -81,13 +81,13 @@ void ParkedPops::park(const PopRef& pop) {
   pop->is_due.assign(pop->parts.size(), SingleKeyPop::reads_streams(*pop->parts.request(0).spec));
   for (size_t part = 0; part < pop->parts.size(); ++part) wait_for(pop, part);
   advance(pop);
-  engine_.key_waits().serve();
+  env_.key_waits().serve();
 }
 
 void ParkedPops::wait_for(const PopRef& pop, size_t part) {
   const Request& request = pop->parts.request(part);
-  engine_.key_waits().remove(request.keys[0], pop->id);
-  engine_.key_waits().add(
+  env_.key_waits().remove(request.keys[0], pop->id);
+  env_.key_waits().add(
       request.keys[0], awaited_type(*request.spec), pop->since_ms, pop->id,
       [this, pop, part] { return attempt(pop, part); }, awaited_elements(request));
 }
@@ -95,7 +95,7 @@ void ParkedPops::wait_for(const PopRef& pop, size_t part) {
 void ParkedPops::stop_waiting(Pop& pop, PopStatus status) {
   if (std::exchange(pop.status, status) != PopStatus::waiting) return;
   for (size_t part = 0; part < pop.parts.size(); ++part) {
-    engine_.key_waits().remove(pop.parts.request(part).keys[0], pop.id);
+    env_.key_waits().remove(pop.parts.request(part).keys[0], pop.id);
   }
   if (pop.collector) return;
   notify_(pop.from, status == PopStatus::released ? PopRequest::released : PopRequest::ran, pop.id);
@@ -103,13 +103,13 @@ void ParkedPops::stop_waiting(Pop& pop, PopStatus status) {
 
 bool ParkedPops::has_lost_sender(const Pop& pop) const {
   return pop.from &&
-         (now_us() > pop.expires_us || !engine_.shard_cluster()->seems_reachable(*pop.from));
+         (now_us() > pop.expires_us || !env_.shard_cluster()->seems_reachable(*pop.from));
 }
 
 bool ParkedPops::may_wait(const Pop& pop) const {
   if (is_closed_ || pop.collector || has_lost_sender(pop)) return false;
-  if (!engine_.clustered()) return true;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (!env_.clustered()) return true;
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   return cluster.view()->self_leads(pop.parts.request(0).keys[0].slot) &&
          (pop.receipt.sender == 0 ||
           cluster.terms().serves({pop.receipt.group, pop.receipt.round}));
@@ -131,7 +131,7 @@ void ParkedPops::advance(const PopRef& pop) {
     pop->may_put_back = false;
     const std::vector<std::string_view> args = put_back_arguments(push, pop->reply);
     if (!args.empty()) {
-      push.spec = engine_.commands().find(args);
+      push.spec = env_.commands().find(args);
       push.args = args;
       push.may_exceed_memory = true;
       start(pop, push, &ParkedPops::on_put_back);
@@ -168,16 +168,15 @@ void ParkedPops::close() {
 
 bool ParkedPops::may_run_now(const Request& request) const {
   const bool writes = request.spec->may_write();
-  return !pause_.applies_to(writes) && !(writes && engine_.role().is_read_only()) &&
-         (engine_.clustered() || request.keys.size() == 1 ||
-          engine_.scheduler().ready(request.keys));
+  return !pause_.applies_to(writes) && !(writes && env_.role().is_read_only()) &&
+         (env_.clustered() || request.keys.size() == 1 || env_.scheduler().ready(request.keys));
 }
 
 // Runs the pop, or the command that puts its elements back. Both record their replies in the same
 // receipt, the pop's first.
 std::shared_ptr<BatchRun> ParkedPops::start(const PopRef& pop, const Request& request,
                                             RunEnded ended) {
-  auto run = std::make_shared<BatchRun>(engine_);
+  auto run = std::make_shared<BatchRun>(env_);
   pop->run = run.get();
   run->set_receipt(BatchRun::kSoleBatch, pop->receipt, pop->reply.empty() ? 0 : 1);
   run->add(request);
@@ -186,7 +185,7 @@ std::shared_ptr<BatchRun> ParkedPops::start(const PopRef& pop, const Request& re
     pop->run = nullptr;
     (this->*ended)(pop, *run);
     advance(pop);
-    engine_.key_waits().serve();
+    env_.key_waits().serve();
   });
   run->start();
   return run;
@@ -207,7 +206,7 @@ KeyWaits::WakeResult ParkedPops::attempt(const PopRef& pop, size_t part) {
     return SingleKeyPop::reads_streams(*request.spec) ? nothing : later;
   }
   if (is_null_reply(run->reply(0))) {
-    engine_.statistics().uncount_call(*request.spec);
+    env_.statistics().uncount_call(*request.spec);
     pop->run = nullptr;
     return nothing;
   }
@@ -219,7 +218,7 @@ void ParkedPops::on_attempt_ended(const PopRef& pop, const BatchRun& run) {
   const std::string_view reply = run.reply(0);
   if (is_null_reply(reply)) return wait_for(pop, pop->part);
   const Request& request = pop->parts.request(pop->part);
-  if (is_error(reply)) engine_.key_waits().wake(request.keys[0]);
+  if (is_error(reply)) env_.key_waits().wake(request.keys[0]);
   if (run.is_uncertain(BatchRun::kSoleBatch)) return stop_waiting(*pop, PopStatus::unknown);
   // After an error the command is released, and its sender repeats it as an ordinary request, which
   // is retried. The exception is WRONGTYPE for a move such as BLMOVE. That error is final, because

@@ -23,6 +23,7 @@
 
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/connection/client_pause.h"
 
 namespace quorate::redis {
@@ -53,8 +54,8 @@ class ParkedPops {
   using Notify = std::function<void(const Sender& to, PopRequest notice, uint64_t id)>;
   using Respond = std::move_only_function<void(std::string_view response)>;
 
-  ParkedPops(ShardEngine& engine, const ClientPause& pause, Notify notify)
-      : engine_(engine), pause_(pause), notify_(std::move(notify)) {}
+  ParkedPops(DispatchEnv& env, const ClientPause& pause, Notify notify)
+      : env_(env), pause_(pause), notify_(std::move(notify)) {}
 
   // `fields` are the rest of the request.
   void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
@@ -101,7 +102,7 @@ class ParkedPops {
   std::string status_of(const Pop& pop) const;
   uint64_t now_us() const;
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const ClientPause& pause_;
   const Notify notify_;
   std::map<uint64_t, PopRef> pops_;

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
@@ -31,22 +31,20 @@ struct PopMessage {
 
 }  // namespace
 
-PopParking::PopParking(ShardEngine& engine, const ClientPause& pause)
-    : engine_(engine),
-      parked_(engine, pause, [this](const auto& to, PopRequest notice, uint64_t id) {
+PopParking::PopParking(DispatchEnv& env, const ClientPause& pause)
+    : env_(env), parked_(env, pause, [this](const auto& to, PopRequest notice, uint64_t id) {
         send(to, notice, id, {}, [this, id](std::string_view response) {
           // The put-back runs in a later task, because the call can fail at once, while the command
           // that caused the notice is still running.
-          if (response != kStillWaits)
-            engine_.run_after(0, [this, id] { parked_.abandon_reply(id); });
+          if (response != kStillWaits) env_.run_after(0, [this, id] { parked_.abandon_reply(id); });
         });
       }) {}
 
 coordinator::ReceiptClient& PopParking::receipts() const {
-  return engine_.shard_cluster()->terms().receipt_client();
+  return env_.shard_cluster()->terms().receipt_client();
 }
 
-uint64_t PopParking::now_us() const { return engine_.loop().clock().monotonic_us(); }
+uint64_t PopParking::now_us() const { return env_.loop().clock().monotonic_us(); }
 
 // ---- messages
 
@@ -61,8 +59,8 @@ void PopParking::serve(cluster::PeerCalls& calls) {
 void PopParking::send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id,
                       std::string_view fields, ParkedPops::Respond respond) {
   if (!to) return receive(to, kind, id, fields, std::move(respond));
-  if (kind < PopRequest::ran && !engine_.shard_cluster()->seems_healthy(*to)) return respond({});
-  engine_.shard_cluster()->calls().call(
+  if (kind < PopRequest::ran && !env_.shard_cluster()->seems_healthy(*to)) return respond({});
+  env_.shard_cluster()->calls().call(
       *to, PopMessage{kind, id, fields}, cluster::CallTimeout::while_working(kPopCallUs),
       [respond = std::move(respond)](cluster::CallResult<wire::Bytes> response) mutable {
         respond(response.value_or(wire::Bytes()).bytes);
@@ -80,7 +78,7 @@ void PopParking::receive(const ParkedPops::Sender& from, PopRequest kind, uint64
 // ---- one command
 
 void PopParking::start(Command command, Done done) {
-  engine_.coroutines().start(run(std::move(command), std::move(done)));
+  env_.coroutines().start(run(std::move(command), std::move(done)));
 }
 
 void PopParking::stop(uint64_t id, PopRequest how) {
@@ -110,7 +108,7 @@ runtime::Async<void> PopParking::run(Command command, Done done) {
 
 runtime::Async<PopParking::Result> PopParking::wait(Command command, std::optional<Claim>& claim) {
   const uint64_t began_us = now_us();
-  const runtime::Future<PopRequest> ended(engine_.loop());
+  const runtime::Future<PopRequest> ended(env_.loop());
   Wait& wait = waits_[command.id];
   wait = {command.at.node, command.slot, began_us, 0, ended.setter()};
   std::string fields;
@@ -123,7 +121,7 @@ runtime::Async<PopParking::Result> PopParking::wait(Command command, std::option
 
   if (ending == PopRequest::released) {
     const uint64_t waited_us = std::min(now_us() - began_us, kParkAgainUs);
-    co_await runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
+    co_await runtime::delay(env_.loop(), kParkAgainUs - waited_us);
     co_return Result{PopStatus::released};
   }
   const runtime::Channel<std::string> responded;
@@ -138,7 +136,7 @@ runtime::Async<PopParking::Result> PopParking::wait(Command command, std::option
 }
 
 runtime::Async<PopParking::Result> PopParking::recover(Claim claim) {
-  const runtime::Future<std::optional<coordinator::RecordedReplies>> recovered(engine_.loop());
+  const runtime::Future<std::optional<coordinator::RecordedReplies>> recovered(env_.loop());
   receipts().recover(claim, recovered.setter());
   const std::optional<coordinator::RecordedReplies> replies = co_await recovered;
   Result result;
@@ -171,7 +169,7 @@ void PopParking::renew(uint64_t id, Wait& wait, PopRequest kind, std::string_vie
 void PopParking::follow_view() {
   parked_.review();
   for (auto& [id, wait] : waits_) {
-    if (wait.node != engine_.shard_cluster()->route(wait.slot, coordinator::Access::change)) {
+    if (wait.node != env_.shard_cluster()->route(wait.slot, coordinator::Access::change)) {
       wait.end(PopRequest::collect);
     } else if (wait.node) {
       renew(id, wait, PopRequest::renew);

@@ -16,6 +16,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/election/receipt_client.h"
 #include "quorate/dispatch/routing/destination.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 #include "session/blocking/parked_pops.h"
@@ -39,7 +40,7 @@ class PopParking {
   };
   using Done = std::move_only_function<void(Result)>;
 
-  PopParking(ShardEngine& engine, const ClientPause& pause);
+  PopParking(DispatchEnv& env, const ClientPause& pause);
 
   // REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
@@ -72,7 +73,7 @@ class PopParking {
   coordinator::ReceiptClient& receipts() const;
   uint64_t now_us() const;
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   ParkedPops parked_;
   std::map<uint64_t, Wait> waits_;
 };

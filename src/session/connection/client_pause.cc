@@ -10,7 +10,7 @@
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
@@ -20,14 +20,15 @@ namespace {
 
 // Whether the request runs a script that is declared `no-writes`. Its first argument is the
 // script's text, its digest or a function's name. An unknown script counts as one that may write.
-bool runs_script_without_writes(ShardEngine& engine, const Request& request) {
+bool runs_script_without_writes(ScriptLibrary& scripts, const FunctionLibraries& functions,
+                                const Request& request) {
   if (!runs_script(*request.spec)) return false;
   const std::string_view name = request.args[1];
-  const std::shared_ptr<Script> function = engine.functions().find(name);
+  const std::shared_ptr<Script> function = functions.find(name);
   const std::shared_ptr<Script> script =
       name.starts_with("#!")
-          ? engine.scripts().add(name, ScriptLibrary::Keep::until_evicted).value_or(nullptr)
-          : engine.scripts().find(name);
+          ? scripts.add(name, ScriptLibrary::Keep::until_evicted).value_or(nullptr)
+          : scripts.find(name);
   const auto may_write = [](const std::shared_ptr<Script>& found) {
     return found != nullptr && !found->has(script_flag::kNoWrites);
   };
@@ -54,7 +55,7 @@ void ClientPause::begin(uint64_t until_ms, bool only_writes) {
   by_command_ = std::max(by_command_, only_writes ? Scope::writes : Scope::all);
   until_ms_ = std::max(until_ms_, until_ms);
   is_restored_ = false;
-  end_timer_ = engine_.loop().start_timer(remaining_ms() * 1000, 0, [this] { end(); });
+  end_timer_ = env_.loop().start_timer(remaining_ms() * 1000, 0, [this] { end(); });
   update();
 }
 
@@ -68,7 +69,7 @@ void ClientPause::end() {
 
 uint64_t ClientPause::remaining_ms() const {
   QUORATE_ASSERT(is_by_command());
-  return until_ms_ - std::min(engine_.loop().clock().wall_ms(), until_ms_);
+  return until_ms_ - std::min(env_.loop().clock().wall_ms(), until_ms_);
 }
 
 // The stored pause replaces this shard's instead of extending it, because it already covers all
@@ -79,7 +80,7 @@ void ClientPause::follow(const cluster::ClusterView& view) {
   if (record == records.end() || record->second == stored_) return;
   stored_ = record->second;
   const StoredPause pause = StoredPause::parse(stored_.value);
-  if (pause.until_ms <= engine_.loop().clock().wall_ms()) {
+  if (pause.until_ms <= env_.loop().clock().wall_ms()) {
     if (is_by_command()) end();
     return;
   }
@@ -97,7 +98,7 @@ bool ClientPause::exempts(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (paused_ == Scope::all)
     return is_restored_ && !by_snapshot_ && !spec.uses_data() && !spec.may_write();
-  return !spec.may_write() || runs_script_without_writes(engine_, request);
+  return !spec.may_write() || runs_script_without_writes(scripts_, functions_, request);
 }
 
 void ClientPause::set_by_snapshot(bool paused) {
@@ -110,9 +111,9 @@ void ClientPause::set_by_query(int64_t query, bool paused, Reach reach) {
     const std::string id = std::to_string(query);
     const std::array<std::string_view, 5> command{"client", "pause", kByQuery, id,
                                                   paused ? "1" : "0"};
-    run_admin_command(engine_, command);
+    run_admin_command(env_, command);
   }
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+  for (unsigned shard = 0; shard < env_.shards(); ++shard) {
     all_.post(shard,
               [query, paused](ClientPause& each) { each.set_shard_by_query(query, paused); });
   }
@@ -121,7 +122,7 @@ void ClientPause::set_by_query(int64_t query, bool paused, Reach reach) {
 void ClientPause::set_shard_by_query(int64_t query, bool paused) {
   if (paused) {
     by_queries_.insert(query);
-    engine_.run_after(kQueryPauseUs, [this, query] { set_shard_by_query(query, false); });
+    env_.run_after(kQueryPauseUs, [this, query] { set_shard_by_query(query, false); });
   } else {
     by_queries_.erase(query);
   }
@@ -129,19 +130,19 @@ void ClientPause::set_shard_by_query(int64_t query, bool paused) {
 }
 
 void ClientPause::check_backlog(bool waits_for_sweep) {
-  if (backlogged_.empty()) backlogged_.resize(engine_.shards());
+  if (backlogged_.empty()) backlogged_.resize(env_.shards());
   // There is no backpressure while the store refuses writes, so that they fail at once.
   const bool now =
-      (waits_for_sweep || engine_.store().backlogged()) && engine_.store().write_refusal().empty();
-  const unsigned own = engine_.shard();
+      (waits_for_sweep || env_.store().backlogged()) && env_.store().write_refusal().empty();
+  const unsigned own = env_.shard();
   if (now == backlogged_[own]) return;
-  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+  for (unsigned shard = 0; shard < env_.shards(); ++shard) {
     all_.run_or_post(shard, [own, now](ClientPause& each) { each.set_backlogged(own, now); });
   }
 }
 
 void ClientPause::set_backlogged(unsigned shard, bool on) {
-  if (backlogged_.empty()) backlogged_.resize(engine_.shards());
+  if (backlogged_.empty()) backlogged_.resize(env_.shards());
   backlogged_[shard] = on;
   update();
 }
@@ -154,7 +155,7 @@ void ClientPause::update() {
   if (by_snapshot_) paused_ = Scope::all;
   if (paused_ >= before) return;
   for (const auto& connection : std::exchange(waiting_, {})) connection->unblock();
-  for (runtime::Task& task : std::exchange(tasks_, {})) engine_.loop().post(std::move(task));
+  for (runtime::Task& task : std::exchange(tasks_, {})) env_.loop().post(std::move(task));
 }
 
 void ClientPause::hold(Connection& connection) {

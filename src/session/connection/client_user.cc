@@ -3,24 +3,26 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 
-void log_in_by_certificate(ShardEngine& engine, ClientState& client, const std::string& name) {
+void log_in_by_certificate(ShardEnv& env, AccessControl& access, ClientState& client,
+                           const std::string& name) {
   if (name.empty()) return;
-  auto user = engine.users().find(name);
-  if (user != nullptr && user->enabled()) return engine.users().log_in(client, std::move(user));
-  log_acl_event(engine, {.reason = "tls-cert",
-                         .context = "toplevel",
-                         .user = name,
-                         .client = engine.clients().describe(client.id)});
+  auto user = access.users().find(name);
+  if (user != nullptr && user->enabled()) return access.users().log_in(client, std::move(user));
+  access.report({.reason = "tls-cert",
+                 .context = "toplevel",
+                 .user = name,
+                 .client = env.clients().describe(client.id)});
 }
 
 bool may_keep_topics(const AclUser& user, const ClientTopics& topics) {
@@ -44,8 +46,8 @@ bool needs_definitions(const Request& request, const ClientState& client) {
          client.transaction != nullptr;
 }
 
-bool passes_checks(ShardEngine& engine, ClientState& client, const Request& request,
-                   OutputBuffer& out) {
+bool passes_checks(ShardEnv& env, AccessControl& access, ClientState& client,
+                   const Request& request, OutputBuffer& out) {
   if (request.spec == nullptr && is_http(request.args)) {
     spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
                  client.peer_address);
@@ -55,7 +57,7 @@ bool passes_checks(ShardEngine& engine, ClientState& client, const Request& requ
   ReplyWriter reply(out, client.protocol);
   // `last_command` is set during the check, so that an entry of ACL LOG shows the refused command.
   const CommandSpec* const admitted = std::exchange(client.last_command, request.spec);
-  const bool passes = check_request(request, client, engine, reply);
+  const bool passes = check_request(request, client, env, access, reply);
   client.last_command = admitted;
   return passes;
 }

@@ -10,12 +10,14 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class AccessControl;
+class ShardEnv;
 struct Request;
 
 // Logs the client in as the user that its TLS certificate names; an empty name does nothing. If
 // there is no such enabled user, that goes to the ACL log and the client is not logged in.
-void log_in_by_certificate(ShardEngine& engine, ClientState& client, const std::string& name);
+void log_in_by_certificate(ShardEnv& env, AccessControl& access, ClientState& client,
+                           const std::string& name);
 
 // Returns whether the user may still subscribe to all these topics.
 bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
@@ -28,7 +30,7 @@ bool needs_definitions(const Request& request, const ClientState& client);
 
 // Returns whether the request may run. If not, the error is written to `out`, or the connection is
 // marked to be closed because the request is a line of HTTP.
-bool passes_checks(ShardEngine& engine, ClientState& client, const Request& request,
-                   OutputBuffer& out);
+bool passes_checks(ShardEnv& env, AccessControl& access, ClientState& client,
+                   const Request& request, OutputBuffer& out);
 
 }  // namespace quorate::redis

@@ -5,18 +5,18 @@
 
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
 
-Connection::Connection(ShardEngine& engine, Shared& shared, std::unique_ptr<runtime::Stream> stream)
-    : engine_(engine),
-      runner_(engine.runner()),
+Connection::Connection(DispatchEnv& env, Shared& shared, std::unique_ptr<runtime::Stream> stream)
+    : env_(env),
+      runner_(env.runner()),
       shared_(shared),
       stream_(std::move(stream)),
       flight_(shared.flight_budget),
-      limits_(engine, client_, shared.memory) {
+      limits_(env, client_, shared.memory) {
   shared.open.push_back(*this);
 }
 
@@ -51,21 +51,21 @@ void Connection::run_here(const Request& request, OutputBuffer& out) {
     runner_.run(request, out, &client_, std::move(deferred));
   }
   if (writes) client_.written.note_everywhere();  // for a WAIT after joining a cluster
-  if (writes || (engine_.scheduler().syncs_always() && request.spec->uses_data())) {
-    reply_position_ = engine_.store().journal().end_position();
+  if (writes || (env_.scheduler().syncs_always() && request.spec->uses_data())) {
+    reply_position_ = env_.store().journal().end_position();
   }
 }
 
 // Counts the error if the deferred reply is one. CommandRunner counts those of immediate replies.
 Finish Connection::counting_errors(Finish finish) {
-  return [&engine = engine_,
+  return [&env = env_,
           finish = std::move(finish)](const std::function<void(ReplyWriter&)>& write) mutable {
     finish([&](ReplyWriter& reply) {
       const size_t begin = reply.buffer().size();
       write(reply);
       const std::string_view text = reply.buffer().view().substr(begin);
       if (text.starts_with('-') && !is_cluster_error(code_in_reply(text)))
-        engine.statistics().count_error(text.substr(1));
+        env.statistics().count_error(text.substr(1));
     });
   };
 }
@@ -74,7 +74,7 @@ Finish Connection::counting_errors(Finish finish) {
 // when the client gets it, because CommandRunner would count each retry on each node.
 void Connection::count_cluster_error(std::string_view reply) {
   if (is_cluster_error(code_in_reply(reply))) [[unlikely]]
-    engine_.statistics().count_error(reply.substr(1));
+    env_.statistics().count_error(reply.substr(1));
 }
 
 void Connection::complete(PendingReply& reply, std::string_view text) {
@@ -172,7 +172,7 @@ void Connection::unblock_at_once() {
 // request.
 void Connection::resume_later() {
   if (std::exchange(is_resume_posted_, true)) return;
-  engine_.loop().post([self = shared_from_this()] {
+  env_.loop().post([self = shared_from_this()] {
     self->is_resume_posted_ = false;
     if (!self->is_closed()) self->resume();
   });
@@ -200,20 +200,20 @@ void Connection::end_turn() {
 void Connection::flush() {
   if (is_closed() || limits_.exceeded()) return;
   if (!sending_.empty()) return enforce_output_limit();
-  if (reply_position_ > engine_.scheduler().releasable_position()) return mark_for_flush();
+  if (reply_position_ > env_.scheduler().releasable_position()) return mark_for_flush();
   if (replies_.ready().empty() && more_ && !more_(replies_.ready())) more_ = nullptr;
   if (!replies_.ready().empty()) {
     const size_t written = stream_->try_write(replies_.ready().view());
-    client_.last_active_ms = engine_.loop().clock().wall_ms();
+    client_.last_active_ms = env_.loop().clock().wall_ms();
     if (!client_.is_internal) {
-      engine_.statistics().output_bytes += written;
+      env_.statistics().output_bytes += written;
       client_.output_bytes += written;
-      ++engine_.statistics().writes;
+      ++env_.statistics().writes;
     }
     replies_.ready().consume(written);
   }
   if (!replies_.ready().empty()) {
-    engine_.statistics().output_bytes += replies_.ready().size();
+    env_.statistics().output_bytes += replies_.ready().size();
     client_.output_bytes += replies_.ready().size();
     sending_ = std::exchange(replies_.ready(), OutputBuffer());
     stream_->write(sending_.view());
@@ -221,14 +221,14 @@ void Connection::flush() {
   }
   if (limits_.counted_bytes() != 0) count_memory();
   // Only one piece is sent in each turn, so that other clients are served in between.
-  if (more_) engine_.loop().post([self = shared_from_this()] { self->mark_for_flush(); });
+  if (more_) env_.loop().post([self = shared_from_this()] { self->mark_for_flush(); });
   if (client_.close_after_reply && !replies_.has_pending() && !is_blocked()) stream_->close();
 }
 
 void Connection::on_drained() {
   sending_.clear();
   sending_.release_idle();
-  client_.last_active_ms = engine_.loop().clock().wall_ms();
+  client_.last_active_ms = env_.loop().clock().wall_ms();
   flush();
 }
 
@@ -253,7 +253,7 @@ void Connection::run_within_limits(const Request& request, OutputBuffer& out,
 
 void Connection::enforce_input_limit(size_t bytes) {
   if (client_.is_internal) return;
-  if (bytes > engine_.settings().query_buffer_bytes_max) return disconnect(Limit::query_buffer);
+  if (bytes > env_.settings().query_buffer_bytes_max) return disconnect(Limit::query_buffer);
   if (limits_.enabled()) enforce_hard_limits();
 }
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
@@ -21,7 +21,7 @@ const OutputLimit& output_limit_of(const ClientState& client, const EngineSettin
 }  // namespace
 
 void ConnectionLimits::update() {
-  const EngineSettings& settings = engine_.settings();
+  const EngineSettings& settings = env_.settings();
   if (client_.is_internal) return;
   // The checks stay on once a reply budget exists, even if the limits were removed, because a
   // request in flight may still exceed that budget.
@@ -30,7 +30,7 @@ void ConnectionLimits::update() {
 }
 
 size_t ConnectionLimits::output_bytes_max() const {
-  const uint64_t bytes = output_limit_of(client_, engine_.settings()).hard_bytes;
+  const uint64_t bytes = output_limit_of(client_, env_.settings()).hard_bytes;
   if (bytes == 0 || client_.is_internal || client_.replicates) return kUnlimitedBytes;
   return std::min<uint64_t>(bytes, kUnlimitedBytes);
 }
@@ -41,9 +41,9 @@ size_t ConnectionLimits::memory_bytes_max() const {
 }
 
 size_t ConnectionLimits::shard_bytes_max() const {
-  const uint64_t all = engine_.settings().client_memory_bytes_max;
+  const uint64_t all = env_.settings().client_memory_bytes_max;
   if (all == 0) return kUnlimitedBytes;
-  return std::clamp<uint64_t>(all / engine_.shards(), kClientMemoryBytesMin, kUnlimitedBytes);
+  return std::clamp<uint64_t>(all / env_.shards(), kClientMemoryBytesMin, kUnlimitedBytes);
 }
 
 std::shared_ptr<ReplyBudget> ConnectionLimits::reply_budget() {
@@ -63,12 +63,12 @@ std::optional<ConnectionLimits::Limit> ConnectionLimits::exceeded_hard_limit(
 }
 
 bool ConnectionLimits::has_outlasted_soft_limit(size_t output_bytes) {
-  const OutputLimit& limit = output_limit_of(client_, engine_.settings());
+  const OutputLimit& limit = output_limit_of(client_, env_.settings());
   if (limit.soft_bytes == 0 || output_bytes <= limit.soft_bytes) {
     over_soft_limit_since_us_ = 0;
     return false;
   }
-  const uint64_t now = engine_.loop().clock().monotonic_us();
+  const uint64_t now = env_.loop().clock().monotonic_us();
   if (over_soft_limit_since_us_ == 0) over_soft_limit_since_us_ = now;
   return now - over_soft_limit_since_us_ > limit.soft_s * 1'000'000;
 }
@@ -82,12 +82,12 @@ void ConnectionLimits::note_exceeded(Limit limit) {
   const char* directive = "client-output-buffer-limit";
   if (limit == Limit::query_buffer) {
     directive = "client-query-buffer-limit";
-    ++engine_.statistics().query_buffer_disconnections;
+    ++env_.statistics().query_buffer_disconnections;
   } else if (limit == Limit::client_memory) {
     directive = "maxmemory-clients";
-    ++engine_.statistics().evicted_clients;
+    ++env_.statistics().evicted_clients;
   } else {
-    ++engine_.statistics().output_buffer_disconnections;
+    ++env_.statistics().output_buffer_disconnections;
   }
   spdlog::warn("Client {} at {} is disconnected because it exceeds {}", client_.id,
                client_.peer_address, directive);

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/session/connection/connection.h"
 
@@ -19,20 +19,20 @@ constexpr uint64_t kDefinitionRetryUs = 20'000;
 
 // A refresh that has failed is repeated with the next view.
 void DefinitionRefresh::check() {
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
   cluster.admission().check_for_pause();
   const uint64_t absences = cluster.admission().pauses() + view.notes().refutations;
   if (absences == absences_ && view.version() == view_version_) [[likely]]
     return;
-  if (engine_.availability().recovering() || view.yet_to_join()) return;
+  if (env_.availability().recovering() || view.yet_to_join()) return;
   view_version_ = view.version();
   const bool has_quorum = has_definition_quorum(view);
   if (std::exchange(absences_, absences) != absences || !has_quorum) is_due_ = true;
   if (!is_due_ || !has_quorum || !view.may_discard_writes()) return;
   if (runtime::mutant(runtime::Mutant::old_definitions_used)) return;
   is_due_ = false;
-  timeout_ = engine_.loop().start_timer(kDefinitionWaitUs, 0, [this] { release_connections(); });
+  timeout_ = env_.loop().start_timer(kDefinitionWaitUs, 0, [this] { release_connections(); });
   refresh_ = refresh();
   refresh_.start();
 }
@@ -41,10 +41,10 @@ void DefinitionRefresh::check() {
 // process often fail, because the other nodes have closed their links.
 runtime::Async<void> DefinitionRefresh::refresh() {
   bool has_fetched = false;
-  while (is_running() && has_definition_quorum(*engine_.shard_cluster()->view())) {
-    has_fetched = co_await fetch_definitions(engine_);
+  while (is_running() && has_definition_quorum(*env_.shard_cluster()->view())) {
+    has_fetched = co_await fetch_definitions(env_);
     if (has_fetched) break;
-    co_await runtime::delay(engine_.loop(), kDefinitionRetryUs);
+    co_await runtime::delay(env_.loop(), kDefinitionRetryUs);
   }
   if (!has_fetched) is_due_ = true;
   release_connections();

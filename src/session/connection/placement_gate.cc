@@ -10,7 +10,7 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/sort_script.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
@@ -34,7 +34,7 @@ void log_rule_change(const cluster::Colocation& before, const cluster::Colocatio
 
 bool PlacementGate::must_wait(const ClientState& client, const Request& request,
                               bool uses_any_keys) const {
-  const KeyPlacement& placement = engine_.placement();
+  const KeyPlacement& placement = env_.placement();
   const CommandSpec& spec = *request.spec;
   if (placement.phase() == KeyPlacement::Phase::closing) {
     return spec.code == CommandCode::watch && client.watched.empty() &&
@@ -45,7 +45,7 @@ bool PlacementGate::must_wait(const ClientState& client, const Request& request,
                   follows_links(request);
   if (uses_any_keys && placement.phase() < KeyPlacement::Phase::moving) return true;
   return !std::ranges::all_of(request.keys, [this](const object::Key& key) {
-    return engine_.key_mover().is_usable(key, KeyMover::Caller::client);
+    return key_mover_.is_usable(key, KeyMover::Caller::client);
   });
 }
 
@@ -62,33 +62,32 @@ std::optional<Dispatch> PlacementGate::intercept(Connection& connection, const R
   }
   connection.block();
   held_[connection.client().id] = std::nullopt;
-  engine_.coroutines().start(
-      hold(connection.shared_from_this(),
-           engine_.key_mover().prepare(request.keys, KeyMover::Caller::client)));
+  env_.coroutines().start(hold(connection.shared_from_this(),
+                               key_mover_.prepare(request.keys, KeyMover::Caller::client)));
   return Dispatch::stop;
 }
 
 runtime::Async<void> PlacementGate::hold(std::shared_ptr<Connection> connection,
                                          runtime::Async<runtime::Status> preparing) {
-  co_await runtime::yield(engine_.loop());
+  co_await runtime::yield(env_.loop());
   const runtime::Status status = co_await preparing;
   const uint64_t id = connection->client().id;
   held_[id] = status;
   connection->unblock();
   // If the session has not dispatched the request again by the next task, the result is dropped, so
   // that it cannot apply to a later request.
-  co_await runtime::yield(engine_.loop());
+  co_await runtime::yield(env_.loop());
   if (const auto at = held_.find(id); at != held_.end() && at->second) held_.erase(at);
 }
 
 void PlacementGate::follow(const cluster::Colocation& state, bool has_served) {
-  KeyPlacement& placement = engine_.placement();
+  KeyPlacement& placement = env_.placement();
   const KeyPlacement before = placement;
   placement.follow(state);
   if (!has_served && state.stage == cluster::Colocation::Stage::closed)
     placement.advance_to(KeyPlacement::Phase::sealed);
-  if (engine_.shard() == 0) log_rule_change(before.state(), state);
-  if (state.rules != before.state().rules) engine_.spanning_writes().forget();
+  if (env_.shard() == 0) log_rule_change(before.state(), state);
+  if (state.rules != before.state().rules) spanning_writes_.forget();
   std::erase_if(held_, [](const auto& of) { return of.second.has_value(); });
   for (Connection& connection : connections_.open) {
     ClientState& client = connection.client();

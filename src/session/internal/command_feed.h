@@ -17,7 +17,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/rdb/server_kind.h"
 #include "quorate/runtime/error.h"
 #include "quorate/session/internal/local_client.h"
@@ -47,10 +47,10 @@ class CommandFeed final : public LocalClient {
   using Ended = std::move_only_function<void(runtime::Status)>;
 
   // `ended` is called once, when all commands are applied or one has failed. The caller must open a
-  // session of `engine` with this feed as its stream and with InternalClient::yes.
-  CommandFeed(ShardEngine& engine, std::unique_ptr<CommandSource> source, Ended ended)
-      : LocalClient(engine.loop(), "feed:0"),
-        commands_(engine.commands()),
+  // session of `env` with this feed as its stream and with InternalClient::yes.
+  CommandFeed(ShardEnv& env, std::unique_ptr<CommandSource> source, Ended ended)
+      : LocalClient(env.loop(), "feed:0"),
+        commands_(env.commands()),
         source_(std::move(source)),
         ended_(std::move(ended)) {}
 

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/session/internal/local_client.h"
 #include "quorate/snapshot/snapshot_dump.h"
 
@@ -14,13 +14,13 @@ namespace {
 // This client sends no requests. It has a session only so that the dump ends when the node stops.
 class DumpSaver final : public LocalClient {
  public:
-  DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-            DumpFor purpose, std::optional<RdbOrigin> origin, SnapshotDump::Begun begun,
-            SaveEnded ended)
-      : LocalClient(engine.loop(), "dump:0"),
+  DumpSaver(ShardEnv& env, SnapshotParticipant& snapshots, const FunctionLibraries& functions,
+            runtime::Executor& disk, std::shared_ptr<runtime::File> file, DumpFor purpose,
+            std::optional<RdbOrigin> origin, SnapshotDump::Begun begun, SaveEnded ended)
+      : LocalClient(env.loop(), "dump:0"),
         ended_(std::move(ended)),
-        snapshot_(engine, disk, std::move(file), purpose, origin, std::move(begun),
-                  [this](runtime::Status status) { end(std::move(status)); }) {}
+        snapshot_(env, snapshots, functions, disk, std::move(file), purpose, origin,
+                  std::move(begun), [this](runtime::Status status) { end(std::move(status)); }) {}
 
  private:
   void make_requests() override {}
@@ -40,13 +40,12 @@ class DumpSaver final : public LocalClient {
 
 }  // namespace
 
-std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
-                                                 std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended,
-                                                 std::optional<RdbOrigin> origin,
-                                                 std::function<void()> begun) {
-  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, origin,
-                                     std::move(begun), std::move(ended));
+std::unique_ptr<runtime::Stream> make_dump_saver(
+    ShardEnv& env, SnapshotParticipant& snapshots, const FunctionLibraries& functions,
+    runtime::Executor& disk, std::shared_ptr<runtime::File> file, DumpFor purpose, SaveEnded ended,
+    std::optional<RdbOrigin> origin, std::function<void()> begun) {
+  return std::make_unique<DumpSaver>(env, snapshots, functions, disk, std::move(file), purpose,
+                                     origin, std::move(begun), std::move(ended));
 }
 
 }  // namespace quorate::redis

@@ -14,7 +14,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/own_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/aof_file.h"
@@ -40,12 +40,12 @@ class StringOf final : public RdbVisitor {
 // reads during a load, and an interrupted load starts over.
 class FileCommands final : public CommandSource {
  public:
-  FileCommands(SourceFiles files, ShardEngine& engine, const runtime::Clock& clock,
+  FileCommands(SourceFiles files, ShardEnv& env, const runtime::Clock& clock,
                std::shared_ptr<LoadedFiles> loaded, std::function<void(uint64_t)> progress)
       : files_(std::move(files)),
-        engine_(engine),
-        followed_(engine.cluster().view().followed()),
-        fence_(engine.cluster().view().load()),
+        env_(env),
+        followed_(env.cluster().view().followed()),
+        fence_(env.cluster().view().load()),
         keeps_expired_(files_.append_only || followed_),
         clock_(clock),
         loaded_(std::move(loaded)),
@@ -82,7 +82,7 @@ class FileCommands final : public CommandSource {
   runtime::Status end_commands();
 
   SourceFiles files_;
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const std::optional<cluster::ReplicatedMaster> followed_;  // the files' source
   const std::optional<cluster::LoadState> fence_;
   const bool keeps_expired_;
@@ -107,15 +107,15 @@ class FileCommands final : public CommandSource {
 // Returns whether a newer REPLICAOF has arrived, or another node has taken over the link.
 bool FileCommands::master_has_changed() const {
   if (!followed_) return false;
-  const cluster::ClusterView& view = engine_.cluster().view();
-  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, engine_.hash_seed());
+  const cluster::ClusterView& view = env_.cluster().view();
+  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, env_.hash_seed());
   return !view.followed() || view.followed()->order != followed_->order ||
          !view.self_leads(own.slot);
 }
 
 runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
   if (master_has_changed()) return runtime::fail("this node no longer replicates the master");
-  if (engine_.cluster().view().load() != fence_) {
+  if (env_.cluster().view().load() != fence_) {
     return runtime::fail("another node has taken over meanwhile");
   }
   if (std::exchange(files_.begun, false)) flush_all(feed);
@@ -200,7 +200,7 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   key_ = key;
   skips_key_ = has_expired(key);
   pieces_.begin([this](RdbVisitor& visitor) { key_status_ = dump_->read_value(visitor); },
-                piece_bytes(engine_));
+                piece_bytes(env_));
   return restore_piece(feed);
 }
 
@@ -307,11 +307,11 @@ runtime::Status FileCommands::end_commands() {
 
 // Stores in the cluster's settings how many keys and commands the load has skipped. These counts
 // replace the earlier ones, because the load has replaced all keys.
-void save_left_out(ShardEngine& engine, const LoadedFiles& loaded, SettingsChanged done) {
+void save_left_out(ShardEnv& env, const LoadedFiles& loaded, SettingsChanged done) {
   const cluster::LeftOut counts{.commands = loaded.failed_commands, .keys = loaded.module_keys};
-  if (counts == engine.cluster().view().left_out()) return done({});
+  if (counts == env.cluster().view().left_out()) return done({});
   change_settings(
-      engine,
+      env,
       [counts](const cluster::MemberList& members) { return std::vector{counts.setting(members)}; },
       std::move(done));
 }
@@ -350,24 +350,25 @@ runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
   }
 }
 
-runtime::Status check_libraries(ShardEngine& engine, const std::vector<std::string>& code) {
+runtime::Status check_libraries(FunctionLibraries& functions,
+                                const std::vector<std::string>& code) {
   for (const std::string& each : code) {
-    const auto library = engine.functions().load(each, FunctionLibraries::Replace::yes);
+    const auto library = functions.load(each, FunctionLibraries::Replace::yes);
     if (!library) return runtime::fail("its functions: " + library.error().message);
   }
   return {};
 }
 
-std::unique_ptr<runtime::Stream> make_file_loader(ShardEngine& engine, SourceFiles files,
+std::unique_ptr<runtime::Stream> make_file_loader(ShardEnv& env, SourceFiles files,
                                                   LoadHandler handler) {
   auto loaded = std::make_shared<LoadedFiles>();
-  auto source = std::make_unique<FileCommands>(std::move(files), engine, engine.loop().clock(),
-                                               loaded, std::move(handler.progress));
+  auto source = std::make_unique<FileCommands>(std::move(files), env, env.loop().clock(), loaded,
+                                               std::move(handler.progress));
   return std::make_unique<CommandFeed>(
-      engine, std::move(source),
-      [&engine, loaded, ended = std::move(handler.ended)](const runtime::Status& status) mutable {
+      env, std::move(source),
+      [&env, loaded, ended = std::move(handler.ended)](const runtime::Status& status) mutable {
         if (!status) return ended(std::unexpected(status.error()));
-        save_left_out(engine, *loaded,
+        save_left_out(env, *loaded,
                       [loaded, ended = std::move(ended)](const runtime::Status& saved) mutable {
                         if (saved) {
                           ended(*loaded);

@@ -4,19 +4,19 @@
 #include <set>
 
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 // The first argument is the script's text, its digest, or the function's name. A transaction has
 // the same ID however often it calls each of its scripts.
-uint64_t CompletedScripts::id_of(const ShardEngine& engine, const Request& request) {
-  if (runs_script(*request.spec)) return object::key_hash(request.args[1], engine.hash_seed());
+uint64_t CompletedScripts::id_of(const ShardEnv& env, const Request& request) {
+  if (runs_script(*request.spec)) return object::key_hash(request.args[1], env.hash_seed());
   ExecPlan plan;
-  if (!plan.parse(request, engine)) return 0;
+  if (!plan.parse(request, env)) return 0;
   std::set<uint64_t> scripts;
   for (const Request& command : plan.commands) {
-    if (runs_script(*command.spec)) scripts.insert(id_of(engine, command));
+    if (runs_script(*command.spec)) scripts.insert(id_of(env, command));
   }
   return std::accumulate(scripts.begin(), scripts.end(), uint64_t{0});
 }

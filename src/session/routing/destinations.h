@@ -6,27 +6,27 @@
 #include <optional>
 
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 // Returns where a write of the request's first key runs now.
-Destination leader_of(ShardEngine& engine, const Request& request);
+Destination leader_of(ShardEnv& env, const Request& request);
 // Returns where the request should run: at `leader`, or at this node's replica if it is a read.
-Destination destination_of(ShardEngine& engine, const Request& request, const Destination& leader);
+Destination destination_of(ShardEnv& env, const Request& request, const Destination& leader);
 // Whether the request can be part of a batch, because its keys are in one shard and group, and have
 // one leader. Otherwise it must run alone, as a distributed transaction or key by key.
-bool fits_into_batch(ShardEngine& engine, const Request& request);
+bool fits_into_batch(ShardEnv& env, const Request& request);
 // Whether the request has a script that may use the keys of any group.
-bool leaves_its_group(const ShardEngine& engine, const Request& request);
+bool leaves_its_group(const ShardEnv& env, const Request& request);
 // Returns the node that WAIT must ask about a write that `leader` has made.
-std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
+std::optional<object::NodeId> writer_for_wait(const ShardEnv& env,
                                               const std::optional<object::NodeId>& leader,
                                               coordinator::QuorumChoice quorums);
 
-inline bool is_led_here(ShardEngine& engine, const object::Key& key) {
-  return engine.shard_cluster()->view()->self_leads(key.slot) &&
-         (engine.shards() == 1 || engine.store().shape().owns(key.slot));
+inline bool is_led_here(ShardEnv& env, const object::Key& key) {
+  return env.shard_cluster()->view()->self_leads(key.slot) &&
+         (env.shards() == 1 || env.store().shape().owns(key.slot));
 }
 
 }  // namespace quorate::redis

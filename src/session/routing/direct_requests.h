@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "quorate/dispatch/routing/commit_outcome.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/connection/connection.h"
 
 namespace quorate::redis {
@@ -24,7 +25,7 @@ class DirectRequests {
     no_effect,  // It must be sent in a batch, which can wait and retry.
   };
 
-  explicit DirectRequests(ShardEngine& engine) : engine_(engine) {}
+  explicit DirectRequests(DispatchEnv& env) : env_(env) {}
 
   // Whether the request may run at once. REQUIRES: the keys are of this shard and of one group.
   bool admits(const Request& request);
@@ -71,7 +72,7 @@ class DirectRequests {
   void release_after_messages(const Commit& commit, const Client& client, PendingReply& place,
                               std::string_view reply);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   std::vector<std::unique_ptr<Commit>> open_;
 };
 

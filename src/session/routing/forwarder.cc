@@ -10,6 +10,7 @@
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/prefetch.h"
 
 namespace quorate::redis {
@@ -58,7 +59,7 @@ struct Forwarder::Call {
 };
 
 ReceiptClient& Forwarder::receipts() const {
-  return engine_.shard_cluster()->terms().receipt_client();
+  return env_.shard_cluster()->terms().receipt_client();
 }
 
 // ---- requests
@@ -69,7 +70,7 @@ void Forwarder::send(std::shared_ptr<RoutedBatch> batch) {
   QUORATE_ASSERT(!batch->is_sent());
   batch->note_sent();
   const unsigned shard = batch->destination().shard;
-  if (shard == engine_.shard()) return send_from_here(std::move(batch));
+  if (shard == env_.shard()) return send_from_here(std::move(batch));
   all_.post(shard, [batch = std::move(batch)](Forwarder& there) mutable {
     // A batch for this node waits while the turn's journal batch is full. That includes a batch of
     // reads, which must not overtake its connection's writes.
@@ -82,7 +83,7 @@ void Forwarder::send(std::shared_ptr<RoutedBatch> batch) {
 
 void Forwarder::send_from_here(std::shared_ptr<RoutedBatch> batch) {
   const std::optional<object::NodeId>& node = batch->destination().node;
-  if (batch->may_publish_messages() && engine_.outbox().is_behind(node))
+  if (batch->may_publish_messages() && env_.outbox().is_behind(node))
     return return_to_sender(std::move(batch), std::unexpected(CallFailure::not_sent));
   if (node) return add_to_call(std::move(batch));
   const std::shared_ptr<BatchRun> run = batch->take_run();
@@ -95,7 +96,7 @@ void Forwarder::send_from_here(std::shared_ptr<RoutedBatch> batch) {
 
 void Forwarder::return_to_sender(std::shared_ptr<RoutedBatch> batch, Response response) const {
   runtime::Executor& origin = batch->origin();
-  if (&origin == &engine_.loop()) return batch->sender().on_response(*batch, response);
+  if (&origin == &env_.loop()) return batch->sender().on_response(*batch, response);
   origin.post([batch = std::move(batch), kept = copy_of(response)] {
     batch->sender().on_response(*batch, view_of(kept));
   });
@@ -175,7 +176,7 @@ void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerServi
   using cluster::CallTimeout;
   const auto done = [this, call, service](Response response) {
     if (!response && response.error() == CallFailure::not_sent) {
-      return engine_.run_after(0, [this, call, response] { end_all(*call, response); });
+      return env_.run_after(0, [this, call, response] { end_all(*call, response); });
     }
     if (!response || service != cluster::PeerService::forward_batches) {
       return end_all(*call, response);
@@ -183,7 +184,7 @@ void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerServi
     on_responses(*call, *response);
     end_all(*call, std::unexpected(CallFailure::no_response));
   };
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   // Writes are not sent to a node that seems unreachable. They can then be retried, whereas a write
   // without a response may have been applied.
   if (call->has_writes && !cluster.seems_reachable(call->node)) {

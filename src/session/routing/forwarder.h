@@ -16,6 +16,7 @@
 #include <string_view>
 
 #include "quorate/cluster/node_id.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/sharded.h"
 #include "quorate/session/connection/turn_limit.h"
 
@@ -25,8 +26,8 @@ namespace quorate::redis {
 
 class Forwarder {
  public:
-  Forwarder(ShardEngine& engine, Sharded<Forwarder> all, TurnLimit& turn_limit)
-      : engine_(engine), all_(all), turn_limit_(turn_limit) {}
+  Forwarder(DispatchEnv& env, Sharded<Forwarder> all, TurnLimit& turn_limit)
+      : env_(env), all_(all), turn_limit_(turn_limit) {}
 
   // REQUIRES: the batch is not empty, and flush() follows in this turn.
   void send(std::shared_ptr<RoutedBatch> batch);
@@ -49,7 +50,7 @@ class Forwarder {
   void end_batch(Call& call, size_t index, Response response);
   void end_all(Call& call, Response response);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const Sharded<Forwarder> all_;
   TurnLimit& turn_limit_;
   boost::unordered_flat_map<object::NodeId, std::shared_ptr<Call>, cluster::NodeIdHash> unsent_;

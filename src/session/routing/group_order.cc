@@ -2,7 +2,7 @@
 
 #include <bit>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -21,16 +21,16 @@ bool has_weaker_quorums(const cluster::ClusterView& view, const Request& request
 
 }  // namespace
 
-void GroupOrder::update(ShardEngine& engine, const ClientState& client, const Request& request) {
-  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+void GroupOrder::update(ShardEnv& env, const ClientState& client, const Request& request) {
+  const cluster::ClusterView& view = *env.shard_cluster()->view();
   is_kept_ = false;
   if (!view.may_discard_writes() || view.groups().all().size() == 1) [[likely]]
     return;
   const uint16_t slot = request.keys[0].slot;
   own_slots_ = view.self_leads(slot) ? own_slots_ | uint64_t{1} << slot % 64 : 0;
   const bool routes_by_slot =
-      engine.settings().redirects || std::popcount(own_slots_) >= kSlotsOfClusterClient;
-  is_kept_ = engine.shards() == 1 && !routes_by_slot && !client.is_internal &&
+      env.settings().redirects || std::popcount(own_slots_) >= kSlotsOfClusterClient;
+  is_kept_ = env.shards() == 1 && !routes_by_slot && !client.is_internal &&
              !client.reads_replicas && !has_weaker_quorums(view, request);
 }
 

@@ -9,12 +9,12 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 class GroupOrder {
  public:
   // Decides for the connection's next request. REQUIRES: it has a key, and the node is clustered.
-  void update(ShardEngine& engine, const ClientState& client, const Request& request);
+  void update(ShardEnv& env, const ClientState& client, const Request& request);
   // Whether a request must wait for the connection's earlier ones in other groups.
   bool is_kept() const { return is_kept_; }
 

@@ -3,7 +3,7 @@
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 namespace {
@@ -18,15 +18,15 @@ bool may_overtake(const CommandSpec& spec, bool in_cluster) {
 // Whether a command over all keys could miss those that a colocation rule is moving. It then takes
 // the cluster-wide script lock, which stops the move. SCAN needs no lock. Neither do the writes
 // with a handler of their own, which send ordinary requests through internal clients.
-bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) {
-  return engine.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
+bool could_miss_moving_keys(const ShardEnv& env, const CommandSpec& spec) {
+  return env.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
          spec.gather != Gather::pages && (spec.gather != Gather::by_handler || !spec.may_write());
 }
 
 // Runs a script or transaction. If it publishes messages, its reply waits until they are delivered,
 // as that of PUBLISH does.
 void run_publishing(Connection& connection, const Request& request) {
-  Outbox& outbox = connection.engine().outbox();
+  Outbox& outbox = connection.env().outbox();
   const uint64_t added = outbox.added_messages();
   OutputBuffer out;
   connection.run_here(request, out);
@@ -47,25 +47,25 @@ void run_publishing(Connection& connection, const Request& request) {
 
 Dispatch run_keyless(Connection& connection, RequestRouter& router, const Request& request) {
   const CommandSpec& spec = *request.spec;
-  ShardEngine& engine = connection.engine();
+  DispatchEnv& env = connection.env();
   ClientState& client = connection.client();
   if (router.counts_receivers(spec)) return router.publish(request);
-  if (runs_script(spec) && engine.clustered() && !client.is_internal &&
-      engine.shard_cluster()->view()->has_one_leader()) {
+  if (runs_script(spec) && env.clustered() && !client.is_internal &&
+      env.shard_cluster()->view()->has_one_leader()) {
     return router.send_keyless_script(request);
   }
-  if (connection.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
+  if (connection.replies().has_pending() && !may_overtake(spec, env.clustered())) {
     return Dispatch::stop;
   }
-  const bool stops_moves = could_miss_moving_keys(engine, spec);
-  if (engine.clustered() && is_gathered(spec) && !stops_moves) [[unlikely]] {
+  const bool stops_moves = could_miss_moving_keys(env, spec);
+  if (env.clustered() && is_gathered(spec) && !stops_moves) [[unlikely]] {
     if (spec.has(command_flag::kWrite)) client.written.note_everywhere();
-    reply_from_cluster(engine, request, &client, connection.defer());
+    reply_from_cluster(env, request, &client, connection.defer());
   } else if (spec.changes_unnamed_keys() || stops_moves) {
     Request with_client = request;
     with_client.client = &client;
     router.run_over_shards(with_client, true);
-  } else if (may_publish(spec) && !client.is_internal && engine.clustered()) {
+  } else if (may_publish(spec) && !client.is_internal && env.clustered()) {
     if (connection.replies().has_pending()) return Dispatch::stop;
     run_publishing(connection, request);
   } else {

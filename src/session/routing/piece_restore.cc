@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/rdb/crc64.h"
@@ -74,7 +75,7 @@ namespace {
 
 class LargeRestore {
  public:
-  LargeRestore(ShardEngine& origin, const Request& request)
+  LargeRestore(DispatchEnv& origin, const Request& request)
       : origin_(origin),
         restore_(origin, request, KeyLock::Crash::all_or_nothing),
         words_(request.args.begin(), request.args.end()),
@@ -159,7 +160,7 @@ class LargeRestore {
     co_return reply;
   }
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   PieceRestore restore_;
   std::vector<std::string> words_;  // without the payload
   std::string payload_;
@@ -175,12 +176,12 @@ runtime::Async<void> reply_to_large_restore(std::unique_ptr<LargeRestore> restor
 
 }  // namespace
 
-bool is_large_payload(ShardEngine& engine, std::string_view payload) {
-  return payload.size() > 2 * piece_bytes(engine) &&
+bool is_large_payload(ShardEnv& env, std::string_view payload) {
+  return payload.size() > 2 * piece_bytes(env) &&
          is_divisible(static_cast<RdbEncoding>(payload.front()));
 }
 
-void restore_large_payload(ShardEngine& origin, const Request& request, Finish finish) {
+void restore_large_payload(DispatchEnv& origin, const Request& request, Finish finish) {
   origin.coroutines().start(
       reply_to_large_restore(std::make_unique<LargeRestore>(origin, request), std::move(finish)));
 }

@@ -16,14 +16,14 @@ namespace quorate::redis {
 
 Pipeline::Pipeline(Connection& connection, const RoutingServices& services, RunAlone run_alone)
     : connection_(connection),
-      engine_(connection.engine()),
+      env_(connection.env()),
       services_(services),
       root_(*this),
       run_alone_(std::move(run_alone)) {}
 
 Pipeline::Pipeline(Pipeline& root, Receipts receipts)
     : connection_(root.connection_),
-      engine_(root.engine_),
+      env_(root.env_),
       services_(root.services_),
       root_(root),
       receipts_(receipts) {}
@@ -33,12 +33,12 @@ Pipeline::Pipeline(Pipeline& root, Receipts receipts)
 bool Pipeline::start(const Request& request) {
   if (run_directly(request)) return true;
   if (order_.follows_direct_requests(request)) return false;
-  const Destination leader = leader_of(engine_, request);
-  const Destination to = destination_of(engine_, request, leader);
+  const Destination leader = leader_of(env_, request);
+  const Destination to = destination_of(env_, request, leader);
   RoutedBatch* batch = ordered_batch(request, leader, to);
   if (batch == nullptr && to != leader) batch = ordered_batch(request, leader, leader);
   if (batch == nullptr) return false;
-  if (batch->destination().node) ++engine_.statistics().forwarded_commands;
+  if (batch->destination().node) ++env_.statistics().forwarded_commands;
   batch->add(request, reserve_reply(request));
   return true;
 }
@@ -47,15 +47,15 @@ bool Pipeline::start(const Request& request) {
 // shard, whose key must be loaded or is locked, starts at once instead of at flush(). Otherwise a
 // later request that runs directly could overtake it.
 void Pipeline::start_on_shard(const Request& request) {
-  const Destination to{{}, engine_.scheduler().shard_of(request.keys[0].slot)};
+  const Destination to{{}, env_.scheduler().shard_of(request.keys[0].slot)};
   if (request.spec->may_write()) connection_.client().written.note_everywhere();
-  if (to.shard == engine_.shard()) {
+  if (to.shard == env_.shard()) {
     auto batch = make_batch(to);
     batch->add(request, reserve_reply(request));
     return services_.forwarder.send(std::move(batch));
   }
   batch_to(to).add(request, reserve_reply(request));
-  ++engine_.statistics().forwarded_commands;
+  ++env_.statistics().forwarded_commands;
 }
 
 void Pipeline::add(const Request& request, const Destination& to, Recipient recipient) {
@@ -71,7 +71,7 @@ Recipient Pipeline::reserve_reply(const Request& request) {
 
 bool Pipeline::run_directly(const Request& request) {
   DirectRequests& direct = services_.direct_requests;
-  if (!is_led_here(engine_, request.keys[0]) || connection_.limits().enabled() ||
+  if (!is_led_here(env_, request.keys[0]) || connection_.limits().enabled() ||
       !order_.may_run_directly(request) || !direct.admits(request)) {
     return false;
   }
@@ -95,7 +95,7 @@ bool Pipeline::run_directly(const Request& request) {
   }
   order_.add_direct(request);
   if (request.spec->may_write() && !written.everywhere()) {
-    const std::optional<object::NodeId> writer = writer_for_wait(engine_, std::nullopt, {});
+    const std::optional<object::NodeId> writer = writer_for_wait(env_, std::nullopt, {});
     for (const object::Key& key : request.keys) written.note(writer, key.slot);
   }
   return true;
@@ -112,7 +112,7 @@ Finish Pipeline::defer_script(const Request& request) {
     OutputBuffer reply;
     ReplyWriter writer(reply, copy->request(0).protocol);
     write(writer);
-    if (!asks_for_retry(code_in_reply(reply.view())) || !engine_.clustered())
+    if (!asks_for_retry(code_in_reply(reply.view())) || !env_.clustered())
       return sink->replied(reply.view());
     run_alone_(copy->request(0), sink);
   };
@@ -125,7 +125,7 @@ RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& 
                                      const Destination& to) {
   if (order_.follows_other_batch(request, leader, &to)) return nullptr;
   RoutedBatch& batch = batch_to(to);
-  if (leaves_its_group(engine_, request)) batch.summary.add_script();
+  if (leaves_its_group(env_, request)) batch.summary.add_script();
   if (to != leader) batch.has_replica_reads = true;
   return &batch;
 }
@@ -137,13 +137,13 @@ RoutedBatch& Pipeline::batch_to(const Destination& to) {
 }
 
 std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
-  const bool in_cluster = engine_.clustered() || is_retrying();
+  const bool in_cluster = env_.clustered() || is_retrying();
   RoutedBatch* const last = in_cluster ? order_.last_batch_to(to) : nullptr;
   if (last != nullptr) last->note_successor();
   BatchId id;
   if (in_cluster && (last == nullptr || last->id().connection != 0)) {
     BatchId& latest = root_.last_batch_;
-    while (latest.connection == 0) latest.connection = engine_.random().next();
+    while (latest.connection == 0) latest.connection = env_.random().next();
     id.connection =
         std::max<uint64_t>(latest.connection + to.group, 1);  // Each group has an order.
     id.sequence = ++latest.sequence;
@@ -206,7 +206,7 @@ class Pipeline::TransactionSink final : public ReplySink {
 void Pipeline::end_round_if_idle() {
   if (!is_retrying() || order_.has_batches()) [[likely]]
     return;
-  if (const auto delay_us = retries_.end_round()) engine_.run_after(*delay_us, retry_task());
+  if (const auto delay_us = retries_.end_round()) env_.run_after(*delay_us, retry_task());
 }
 
 runtime::Task Pipeline::retry_task() {
@@ -222,7 +222,7 @@ void Pipeline::send_retries() {
   for (size_t sent = 0; retries_.has_next(sent);) {
     const RetryQueue::Retry retry = retries_.next();
     const Request& request = retry.copies->request(retry.index);
-    const Destination to = leader_of(engine_, request);
+    const Destination to = leader_of(env_, request);
     if (is_hopeless(retry.recipient, to)) {
       retries_.pop();
       retry.recipient.deliver(connection_, RetryQueue::kUnreachable);
@@ -232,8 +232,8 @@ void Pipeline::send_retries() {
     // operation that has already begun.
     const bool is_paused = retry.recipient.sink == nullptr &&
                            pause.applies_to(request.spec->may_write()) && !pause.exempts(request);
-    const bool runs_alone = retry.needs_transaction ||
-                            (!runs_script(*request.spec) && !fits_into_batch(engine_, request));
+    const bool runs_alone =
+        retry.needs_transaction || (!runs_script(*request.spec) && !fits_into_batch(env_, request));
     if ((is_paused || runs_alone) && sent != 0) break;
     if (is_paused) {
       is_paused_ = true;
@@ -260,7 +260,7 @@ void Pipeline::send_retries() {
 bool Pipeline::is_hopeless(const Recipient& recipient, const Destination& to) const {
   if (connection_.limits().exceeded()) return true;
   if (recipient.sink != nullptr && recipient.sink->is_abandoned()) return true;
-  return to.node && !engine_.shard_cluster()->seems_healthy(*to.node) &&
+  return to.node && !env_.shard_cluster()->seems_healthy(*to.node) &&
          retries_.is_too_late_for_unhealthy_node();
 }
 

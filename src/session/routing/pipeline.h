@@ -81,7 +81,7 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
   bool is_hopeless(const Recipient& recipient, const Destination& to) const;
 
   Connection& connection_;
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const RoutingServices& services_;
   Pipeline& root_;
   // Only the root's instances of these three are used.
@@ -92,8 +92,8 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
   const Receipts receipts_ = Receipts::wanted;
   bool is_paused_ = false;
   uint64_t requests_ = 0;
-  RequestOrder order_{engine_, connection_.client(), root_.groups_};
-  RetryQueue retries_{engine_.loop().clock()};
+  RequestOrder order_{env_, connection_.client(), root_.groups_};
+  RetryQueue retries_{env_.loop().clock()};
   std::vector<std::shared_ptr<RoutedBatch>> filled_;
 };
 

@@ -5,7 +5,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/transactions/pending_replies.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/routing/restore_requests.h"
 
 #include "session/routing/destinations.h"
@@ -25,7 +25,7 @@ std::span<const Request> leading_reads(std::span<const Request> requests) {
 
 bool PipelineSegment::add(const Request& request) {
   const size_t bytes = request_bytes_max(request);
-  const bool has_pieces = RestoreRequests::applies_to(engine_, request);
+  const bool has_pieces = RestoreRequests::applies_to(env_, request);
   if (!may_join_prefix(request) || has_pieces || copies_.size() == kSegmentRequestsMax ||
       copies_.encoded().size() + bytes > kSegmentBytesMax) {
     return false;
@@ -56,8 +56,8 @@ runtime::Async<bool> PipelineSegment::run() {
 }
 
 PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) const {
-  const Destination first = leader_of(engine_, requests.front());
-  const auto goes_there = [&](const Request& one) { return leader_of(engine_, one) == first; };
+  const Destination first = leader_of(env_, requests.front());
+  const auto goes_there = [&](const Request& one) { return leader_of(env_, one) == first; };
   return {requests.begin(), std::ranges::find_if_not(requests, goes_there)};
 }
 
@@ -72,11 +72,11 @@ size_t PipelineSegment::writing_batches(Requests requests) const {
 }
 
 PrefixReplies PipelineSegment::run_prefix(Requests requests) {
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  const bool is_stable = view.may_discard_writes() && !engine_.placement().is_changing();
+  const cluster::ClusterView& view = *env_.shard_cluster()->view();
+  const bool is_stable = view.may_discard_writes() && !env_.placement().is_changing();
   if (is_stable && writing_batches(requests) == kBatchesPerTransaction) {
     std::vector<std::string> replies =
-        co_await commit_prefix(engine_, requests, connection_->limits().reply_budget());
+        co_await commit_prefix(env_, requests, connection_->limits().reply_budget());
     for (const Request& request : requests.first(replies.size())) {
       if (request.spec->may_write())
         connection_->client().written.note(WrittenSlots::kLeader, request.keys[0].slot);
@@ -85,14 +85,14 @@ PrefixReplies PipelineSegment::run_prefix(Requests requests) {
   }
   const Requests reads = leading_reads(requests);
   if (!is_stable || reads.empty() || view.data_format() < cluster::kTransactionFormat) co_return {};
-  co_return co_await read_prefix(engine_, reads);
+  co_return co_await read_prefix(env_, reads);
 }
 
 PrefixReplies PipelineSegment::send_batch(Requests requests, size_t first) {
   PendingReplies replies(requests.size());
   const auto pipeline = std::make_shared<Pipeline>(pipeline_, Pipeline::Receipts::wanted);
-  const Destination to = leader_of(engine_, requests.front());
-  if (to.node) engine_.statistics().forwarded_commands += requests.size();
+  const Destination to = leader_of(env_, requests.front());
+  if (to.node) env_.statistics().forwarded_commands += requests.size();
   for (size_t i = 0; i < requests.size(); ++i) {
     pipeline->add(requests[i], to, {places_[first + i], replies.sink(i)});
   }

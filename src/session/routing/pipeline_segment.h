@@ -17,6 +17,7 @@
 
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/transactions/ordered_prefix.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/connection/connection.h"
 
 #include "session/routing/pipeline.h"
@@ -26,9 +27,7 @@ namespace quorate::redis {
 class PipelineSegment {
  public:
   PipelineSegment(Connection& connection, Pipeline& pipeline)
-      : connection_(connection.shared_from_this()),
-        engine_(connection.engine()),
-        pipeline_(pipeline) {}
+      : connection_(connection.shared_from_this()), env_(connection.env()), pipeline_(pipeline) {}
 
   // Returns false if the request does not fit into the segment, and must wait for its end.
   bool add(const Request& request);
@@ -45,7 +44,7 @@ class PipelineSegment {
   PrefixReplies send_batch(Requests requests, size_t first);
 
   const std::shared_ptr<Connection> connection_;
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   Pipeline& pipeline_;
   RequestCopies copies_;
   std::vector<PendingReply*> places_;

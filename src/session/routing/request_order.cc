@@ -11,8 +11,8 @@ namespace {
 
 // Whether reads need not see the latest writes, so that nothing is gained by ordering them across
 // keys.
-bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
-  const cluster::Quorum quorum = request.quorums.in(engine.shard_cluster()->view()->quorum());
+bool reads_may_be_stale(ShardEnv& env, const Request& request) {
+  const cluster::Quorum quorum = request.quorums.in(env.shard_cluster()->view()->quorum());
   return quorum.read == 1 || quorum.read + quorum.write <= quorum.replicas;
 }
 
@@ -23,24 +23,23 @@ bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
 bool RequestOrder::may_read_here(const Request& read) const {
   if (follows_direct_requests(read)) return false;
   if (!has_batches()) return true;
-  const Destination at = client_.reads_replicas ? Destination() : leader_of(engine_, read);
+  const Destination at = client_.reads_replicas ? Destination() : leader_of(env_, read);
   return !follows_other_batch(read, at, nullptr);
 }
 
 bool RequestOrder::may_run_directly(const Request& request) const {
   if (has_batches()) {
-    const Destination to = leader_of(engine_, request);
+    const Destination to = leader_of(env_, request);
     if (std::ranges::contains(batches_, to, &RoutedBatch::destination)) return false;
     if (follows_other_batch(request, to, &to)) return false;
   }
   return !has_direct_requests() || !follows_direct_requests_of_other_groups(request) ||
-         direct_.only_group == engine_.shard_cluster()->view()->group_of(request.keys[0].slot);
+         direct_.only_group == env_.shard_cluster()->view()->group_of(request.keys[0].slot);
 }
 
 bool RequestOrder::follows_direct_requests(const Request& request) const {
-  return has_direct_requests() &&
-         (request.keys.size() > 1 || is_led_here(engine_, request.keys[0]) ||
-          follows_direct_requests_of_other_groups(request));
+  return has_direct_requests() && (request.keys.size() > 1 || is_led_here(env_, request.keys[0]) ||
+                                   follows_direct_requests_of_other_groups(request));
 }
 
 bool RequestOrder::follows_other_batch(const Request& request, const Destination& leader,
@@ -49,7 +48,7 @@ bool RequestOrder::follows_other_batch(const Request& request, const Destination
   const RoutedBatch& first = batches_.front();
   if (to != nullptr && &first == &batches_.back() && first.destination() == *to) return false;
   const bool follows_all = follows_all_groups(request);
-  const bool orders_only_keys = client_.reads_replicas || reads_may_be_stale(engine_, request);
+  const bool orders_only_keys = client_.reads_replicas || reads_may_be_stale(env_, request);
   return std::ranges::any_of(batches_, [&](const RoutedBatch& batch) {
     if (to != nullptr && batch.destination() == *to) return false;
     if (follows_all || batch.summary.must_precede(*request.spec)) return true;
@@ -63,7 +62,7 @@ bool RequestOrder::follows_other_batch(const Request& request, const Destination
 }
 
 bool RequestOrder::follows_all_groups(const Request& request) const {
-  return groups_.is_kept() || leaves_its_group(engine_, request) ||
+  return groups_.is_kept() || leaves_its_group(env_, request) ||
          request.spec->group.subject == Subject::transaction;
 }
 
@@ -79,17 +78,17 @@ bool RequestOrder::must_wait_on_lone_node(const Request& request) const {
 // ---- the unanswered requests
 
 void RequestOrder::add(RoutedBatch& batch, bool in_cluster) {
-  if (empty()) view_version_ = in_cluster ? engine_.shard_cluster()->view()->version() : 0;
+  if (empty()) view_version_ = in_cluster ? env_.shard_cluster()->view()->version() : 0;
   batches_.push_back(batch);
 }
 
 void RequestOrder::add_direct(const Request& request) {
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const cluster::ClusterView& view = *env_.shard_cluster()->view();
   const uint64_t group = view.group_of(request.keys[0].slot);
   if (empty()) view_version_ = view.version();
   if (!has_direct_requests()) direct_ = {0, group};
   if (direct_.only_group != group) direct_.only_group.reset();
-  if (leaves_its_group(engine_, request)) direct_.summary.add_script();
+  if (leaves_its_group(env_, request)) direct_.summary.add_script();
   if (request.spec->may_write()) direct_.summary.add_write(*request.spec);
   ++direct_.requests;
 }

@@ -21,15 +21,15 @@ namespace quorate::redis {
 
 class RequestOrder {
  public:
-  RequestOrder(ShardEngine& engine, const ClientState& client, const GroupOrder& groups)
-      : engine_(engine), client_(client), groups_(groups) {}
+  RequestOrder(ShardEnv& env, const ClientState& client, const GroupOrder& groups)
+      : env_(env), client_(client), groups_(groups) {}
 
   bool has_batches() const { return !batches_.empty(); }
   bool has_direct_requests() const { return direct_.requests != 0; }
   bool empty() const { return !has_batches() && !has_direct_requests(); }
   // Whether the view has changed, so that an unanswered request may now have another destination.
   bool is_outdated() const {
-    return !empty() && view_version_ != engine_.shard_cluster()->view()->version();
+    return !empty() && view_version_ != env_.shard_cluster()->view()->version();
   }
 
   // ---- whether a request may start
@@ -73,7 +73,7 @@ class RequestOrder {
     return direct_.summary.must_precede(*request.spec) || follows_all_groups(request);
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const ClientState& client_;
   const GroupOrder& groups_;
   boost::intrusive::list<RoutedBatch, boost::intrusive::constant_time_size<false>> batches_;

@@ -19,7 +19,7 @@
 #include "quorate/dispatch/transactions/distributed_transaction.h"
 #include "quorate/dispatch/transactions/optimistic_read.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
@@ -60,10 +60,10 @@ class WatchedVersions : public ReplySink {
 };
 
 // Sends the request to the leader of its first key, in a batch of its own.
-void send_separately(ShardEngine& engine, Pipeline& root, const Request& request,
+void send_separately(ShardEnv& env, Pipeline& root, const Request& request,
                      std::shared_ptr<ReplySink> sink, Pipeline::Receipts receipts) {
   const auto pipeline = std::make_shared<Pipeline>(root, receipts);
-  pipeline->add(request, leader_of(engine, request), {nullptr, std::move(sink)});
+  pipeline->add(request, leader_of(env, request), {nullptr, std::move(sink)});
   pipeline->flush();
 }
 
@@ -71,7 +71,7 @@ void send_separately(ShardEngine& engine, Pipeline& root, const Request& request
 
 RequestRouter::RequestRouter(Connection& connection, const RoutingServices& services)
     : connection_(connection),
-      engine_(connection.engine()),
+      env_(connection.env()),
       client_(connection.client()),
       replies_(connection.replies()),
       pipeline_(std::make_shared<Pipeline>(
@@ -87,7 +87,7 @@ void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
   if (request.spec->on_connection_shard) {
     place = std::make_shared<WatchedVersions>(client_, request, std::move(place));
   }
-  DistributedTransaction::start(engine_, request, std::move(place), any_keys);
+  DistributedTransaction::start(env_, request, std::move(place), any_keys);
 }
 
 Dispatch RequestRouter::run_on_lone_node(const Request& request) {
@@ -96,7 +96,7 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
                                  pipeline_->order().must_wait_on_lone_node(request))) {
     return Dispatch::stop;
   }
-  if (RestoreRequests::applies_to(engine_, request)) [[unlikely]]
+  if (RestoreRequests::applies_to(env_, request)) [[unlikely]]
     return restores_.run(request);
   if (spec.has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
     // A script starts on this shard, and passes itself to the owner of its keys
@@ -107,7 +107,7 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   }
   if (spec.transfers_value || follows_links(request)) [[unlikely]]
     return run_with_links(request);
-  if (engine_.scheduler().ready(request.keys)) [[likely]] {
+  if (env_.scheduler().ready(request.keys)) [[likely]] {
     connection_.run_here(request);
     return Dispatch::go_on;
   }
@@ -125,8 +125,8 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
 // It never goes into a batch, because the next batch could overtake it if the shard refused it.
 Dispatch RequestRouter::run_with_links(const Request& request) {
   if (replies_.has_pending()) return Dispatch::stop;
-  if (engine_.scheduler().ready(request.keys) &&
-      !(request.spec->transfers_value && transfers_large_value(engine_, request))) {
+  if (env_.scheduler().ready(request.keys) &&
+      !(request.spec->transfers_value && transfers_large_value(env_, request))) {
     OutputBuffer& out = replies_.tail();
     const size_t begin = out.size();
     connection_.run_here(request, out);
@@ -140,7 +140,7 @@ Dispatch RequestRouter::run_with_links(const Request& request) {
 
 bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
   return spec.has(command_flag::kPubsub) && spec.has(command_flag::kMayReplicate) &&
-         !client_.is_internal && acts_as_one_server(engine_);
+         !client_.is_internal && acts_as_one_server(env_);
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
@@ -151,8 +151,8 @@ Dispatch RequestRouter::publish(const Request& request) {
   // The reply is reserved first, so that it precedes the message if the client has subscribed to
   // it.
   PendingReply& place = connection_.reserve_in_flight(bytes);
-  const cluster::ClusterView& view = engine_.cluster().view();
-  const unsigned copies = engine_.outbox().needed_copies(request.quorums);
+  const cluster::ClusterView& view = env_.cluster().view();
+  const unsigned copies = env_.outbox().needed_copies(request.quorums);
   if (view.healthy_members() < copies &&
       std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds) < copies) {
     connection_.complete(place,
@@ -162,8 +162,8 @@ Dispatch RequestRouter::publish(const Request& request) {
   ++publishes_;
   connection_.run_here(request, place.bytes);
   place.bytes.clear();
-  engine_.outbox().when_delivered([this, connection = connection_.shared_from_this(), &place,
-                                   copies](uint64_t receivers, unsigned nodes) {
+  env_.outbox().when_delivered([this, connection = connection_.shared_from_this(), &place, copies](
+                                   uint64_t receivers, unsigned nodes) {
     --publishes_;
     ReplyWriter reply(place.bytes, 2);
     if (nodes < copies) {
@@ -178,7 +178,7 @@ Dispatch RequestRouter::publish(const Request& request) {
 
 void RequestRouter::flush() {
   if (segment_ != nullptr) [[unlikely]]
-    engine_.coroutines().start(run_segment(std::move(segment_)));
+    env_.coroutines().start(run_segment(std::move(segment_)));
   pipeline_->flush();
 }
 
@@ -201,23 +201,23 @@ bool RequestRouter::can_read_locally(const Request& request) const {
     return false;
   }
   if (!pipeline_->order().may_read_here(request)) return false;
-  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  const coordinator::Admission& admission = env_.shard_cluster()->admission();
   const auto is_here = [&](const object::Key& key) {
     return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
   };
-  return engine_.scheduler().ready(request.keys) && std::ranges::all_of(request.keys, is_here);
+  return env_.scheduler().ready(request.keys) && std::ranges::all_of(request.keys, is_here);
 }
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
-  QUORATE_ASSERT(engine_.clustered());
-  pipeline_->group_order().update(engine_, client_, request);
+  QUORATE_ASSERT(env_.clustered());
+  pipeline_->group_order().update(env_, client_, request);
   if (is_stalled()) {
     return segment_ != nullptr && segment_->add(request) ? Dispatch::go_on : Dispatch::stop;
   }
-  if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
+  if (env_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
-    if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request,
-                                       engine_.settings().endpoint_type);
+    if (const auto moved =
+            moved_reply(*env_.shard_cluster(), client_, request, env_.settings().endpoint_type);
         moved && !asking) {
       connection_.reply_error(*moved);
       return Dispatch::go_on;
@@ -230,7 +230,7 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
                std::make_shared<WatchedVersions>(client_, request, connection_.defer_to_sink()));
     return Dispatch::go_on;
   }
-  if (RestoreRequests::applies_to(engine_, request)) [[unlikely]]
+  if (RestoreRequests::applies_to(env_, request)) [[unlikely]]
     return restores_.run(request);
   if (can_read_locally(request)) {
     connection_.run_here(request);
@@ -261,16 +261,16 @@ runtime::Async<void> RequestRouter::run_segment(std::unique_ptr<PipelineSegment>
 }
 
 Dispatch RequestRouter::send_keyless_script(const Request& request) {
-  QUORATE_ASSERT(engine_.shard_cluster()->view()->has_one_leader());
+  QUORATE_ASSERT(env_.shard_cluster()->view()->has_one_leader());
   if (is_stalled()) return Dispatch::stop;
-  const object::Key key = key_of_keyless_script(engine_, request.args, request.db);
+  const object::Key key = key_of_keyless_script(env_, request.args, request.db);
   Request with_key = request;
   with_key.keys = {&key, 1};
   return send_to_owners(with_key);
 }
 
 Dispatch RequestRouter::send_to_owners(const Request& request) {
-  if (!fits_into_batch(engine_, request)) [[unlikely]] {
+  if (!fits_into_batch(env_, request)) [[unlikely]] {
     if (replies_.has_pending()) return Dispatch::stop;
     if (!request.spec->per_key.empty() && !SplitRequest::divides(request)) {
       connection_.reply_error(wrong_arity_text(*request.spec));
@@ -286,9 +286,8 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
 }
 
 void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink) {
-  if (engine_.clustered() && fits_into_batch(engine_, request)) {
-    return send_separately(engine_, *pipeline_, request, std::move(sink),
-                           Pipeline::Receipts::wanted);
+  if (env_.clustered() && fits_into_batch(env_, request)) {
+    return send_separately(env_, *pipeline_, request, std::move(sink), Pipeline::Receipts::wanted);
   }
   run_alone(request, std::move(sink));
 }
@@ -297,16 +296,15 @@ void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink>
   // A script goes to the leader of its first key, and locks the other keys from there.
   if (runs_script(*request.spec)) {
     using enum Pipeline::Receipts;
-    const bool has_receipt = engine_.cluster().view().may_discard_writes();
-    return send_separately(engine_, *pipeline_, request, std::move(sink),
-                           has_receipt ? wanted : none);
+    const bool has_receipt = env_.cluster().view().may_discard_writes();
+    return send_separately(env_, *pipeline_, request, std::move(sink), has_receipt ? wanted : none);
   }
   const bool is_linked_part = request.keys.size() == 1 && follows_links(request);
-  if (engine_.clustered() && SplitRequest::divides(request) && !is_linked_part) {
+  if (env_.clustered() && SplitRequest::divides(request) && !is_linked_part) {
     return run_divisible(request, std::move(sink));
   }
   if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
-  DistributedTransaction::start(engine_, request, std::move(sink), request.has_scripts);
+  DistributedTransaction::start(env_, request, std::move(sink), request.has_scripts);
 }
 
 void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplySink> sink) {
@@ -314,37 +312,37 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
                                                                               auto whole) {
     send_parts(all, std::move(whole));
   };
-  if (SplitRequest::must_run_per_key(engine_, request)) return send_parts(request, std::move(sink));
+  if (SplitRequest::must_run_per_key(env_, request)) return send_parts(request, std::move(sink));
   if (!request.spec->may_write()) {
-    return start_optimistic_read(engine_, request, std::move(sink), std::move(run_per_key));
+    return start_optimistic_read(env_, request, std::move(sink), std::move(run_per_key));
   }
   // The slots are noted for WAIT only when the write has ended, because a failover may change their
   // leaders until then. `sink` keeps the connection alive, and with it this router.
   auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
                      sink = std::move(sink)](const auto& replies) {
-    const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+    const coordinator::ShardCluster& cluster = *env_.shard_cluster();
     const bool refused =
         replies[0].starts_with('-') && code_in_reply(replies[0]) != ErrorCode::uncertain;
     for (size_t i = 0; !refused && i < keys.size(); ++i) {
       const uint16_t slot = keys[i].slot;
       client_.written.note(
-          writer_for_wait(engine_, cluster.route(slot, coordinator::Access::change), {}), slot);
+          writer_for_wait(env_, cluster.route(slot, coordinator::Access::change), {}), slot);
     }
     sink->replied(replies[0]);
   };
   DistributedTransaction::start_divisible(
-      engine_, request, std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
+      env_, request, std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
       std::move(run_per_key));
 }
 
 void RequestRouter::send_parts(const Request& request, std::shared_ptr<ReplySink> whole) {
   const auto pipeline = std::make_shared<Pipeline>(*pipeline_, Pipeline::Receipts::wanted);
-  SplitRequest split(engine_, request, std::move(whole));
+  SplitRequest split(env_, request, std::move(whole));
   for (size_t i = 0; i < split.size(); ++i) {
     Request part = split.part(i);
     part.successors = split.size() == 1 ? Successors::none : Successors::reads;
-    const Destination to = destination_of(engine_, part, leader_of(engine_, part));
-    if (to.node) ++engine_.statistics().forwarded_commands;
+    const Destination to = destination_of(env_, part, leader_of(env_, part));
+    if (to.node) ++env_.statistics().forwarded_commands;
     pipeline->add(part, to, {nullptr, split.sink(i)});
   }
   pipeline->flush();

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/session/routing/piece_restore.h"
 
@@ -20,8 +20,8 @@ struct RestoreRequests::Piece {
 };
 
 struct RestoreRequests::OpenRestore {
-  OpenRestore(ShardEngine& engine, const Request& first)
-      : restore(engine, first, KeyLock::Crash::any_prefix), next(std::in_place, engine.loop()) {}
+  OpenRestore(DispatchEnv& env, const Request& first)
+      : restore(env, first, KeyLock::Crash::any_prefix), next(std::in_place, env.loop()) {}
 
   PieceRestore restore;
   // The client's next piece, which is std::nullopt if the connection closes. The future itself is
@@ -33,16 +33,15 @@ RestoreRequests::RestoreRequests(Connection& connection) : connection_(connectio
 
 RestoreRequests::~RestoreRequests() = default;
 
-bool RestoreRequests::has_pieces(ShardEngine& engine, const Request& request) {
-  return request.spec->code == CommandCode::dyn_restore ||
-         is_large_payload(engine, request.args[3]);
+bool RestoreRequests::has_pieces(DispatchEnv& env, const Request& request) {
+  return request.spec->code == CommandCode::dyn_restore || is_large_payload(env, request.args[3]);
 }
 
 Dispatch RestoreRequests::run(const Request& request) {
   if (connection_.replies().has_pending()) return Dispatch::stop;
   connection_.client().written.note_everywhere();
   if (request.spec->code != CommandCode::dyn_restore) {
-    restore_large_payload(connection_.engine(), request, connection_.defer());
+    restore_large_payload(connection_.env(), request, connection_.defer());
     return Dispatch::go_on;
   }
   const object::Key& key = request.keys[0];
@@ -54,11 +53,11 @@ Dispatch RestoreRequests::run(const Request& request) {
                                   : "ERR this connection has sent no FIRST piece of the key");
     return Dispatch::go_on;
   }
-  if (first) open_ = std::make_unique<OpenRestore>(connection_.engine(), request);
+  if (first) open_ = std::make_unique<OpenRestore>(connection_.env(), request);
   QUORATE_ASSERT(open_->next.has_value());  // The connection is blocked while a piece is written.
   open_->next->setter()(
       Piece{{request.args.begin(), request.args.end()}, last, connection_.defer()});
-  if (first) connection_.engine().coroutines().start(write_pieces(connection_.shared_from_this()));
+  if (first) connection_.env().coroutines().start(write_pieces(connection_.shared_from_this()));
   return Dispatch::go_on;
 }
 
@@ -73,7 +72,7 @@ runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Connection> c
     KeyLock::Reply writing =
         piece ? restore.write(std::move(piece->words), piece->is_last) : restore.abort({});
     const std::string reply = co_await writing;
-    open_->next.emplace(connection->engine().loop());
+    open_->next.emplace(connection->env().loop());
     if (connection->is_closed()) abort();
     if (piece) piece->finish([&](ReplyWriter& writer) { writer.raw(reply); });
   }
@@ -83,8 +82,8 @@ runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Connection> c
 // A client that sends no piece for kIdleUs is disconnected, unless its piece waits for a CLIENT
 // PAUSE.
 runtime::Async<std::optional<RestoreRequests::Piece>> RestoreRequests::next_piece() {
-  ShardEngine& engine = connection_.engine();
-  const auto idle = engine.loop().start_timer(PieceRestore::kIdleUs, PieceRestore::kIdleUs, [&] {
+  DispatchEnv& env = connection_.env();
+  const auto idle = env.loop().start_timer(PieceRestore::kIdleUs, PieceRestore::kIdleUs, [&] {
     if (!connection_.is_paused()) connection_.close();
   });
   QUORATE_ASSERT(open_->next.has_value());

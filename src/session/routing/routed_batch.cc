@@ -6,7 +6,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/error_reply.h"
@@ -26,9 +26,9 @@ constexpr std::string_view kUnreachable = RetryQueue::kUnreachable;
 
 // Whether the write may be *loose*, which means that it needs no majority. No election discards a
 // loose write, so a missing receipt would not prove that it has had no effect.
-bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
+bool may_be_loose(ShardEnv& env, const Request& request, bool runs_scripts) {
   if (!request.quorums.empty()) return true;
-  const cluster::ConflictPolicies& policies = engine.shard_cluster()->view()->conflict_policies();
+  const cluster::ConflictPolicies& policies = env.shard_cluster()->view()->conflict_policies();
   const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
   return policies.any_sloppy() && (runs_scripts || std::ranges::any_of(request.keys, is_sloppy));
 }
@@ -40,14 +40,14 @@ RoutedBatch::RoutedBatch(std::shared_ptr<Connection> connection,
                          const Destination& to, const BatchId& id)
     : connection_(std::move(connection)),
       sender_(std::move(sender)),
-      origin_(connection_->engine()),
+      origin_(connection_->env()),
       origin_loop_(origin_.loop()),
       completed_(completed),
       to_(to),
       id_(id),
       began_us_(origin_loop_.clock().monotonic_us()) {
   if (!to_.node) {
-    run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
+    run_ = std::make_shared<BatchRun>(origin_.handle(to_.shard));
     run_->set_budget(connection_->limits().reply_budget());
     run_->set_id(BatchRun::kSoleBatch, id_);
     return;
@@ -219,7 +219,8 @@ void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
   RequestCopies copy;
   if (!copy_request(item, nullptr, copy)) return;
   copy.seal();
-  origin_.times().keep(CommandLog::large_reply, copy.request(0), &connection_->client(), bytes);
+  connection_->times().keep(CommandLog::large_reply, copy.request(0), &connection_->client(),
+                            bytes);
 }
 
 // Prefetches the PendingReplies, which were allocated a round trip ago and have left the CPU cache

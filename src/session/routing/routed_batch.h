@@ -28,6 +28,7 @@
 #include "quorate/coordinator/election/receipt_client.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/session/connection/connection.h"
 #include "quorate/session/routing/completed_scripts.h"
 
@@ -153,7 +154,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
 
   const std::shared_ptr<Connection> connection_;
   const std::shared_ptr<BatchSender> sender_;
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   runtime::Loop& origin_loop_;
   CompletedScripts& completed_;
   const Destination to_;

@@ -2,20 +2,22 @@
 // returns an error or null. Thread: the shard's.
 #pragma once
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/scripts/lua_state.h"
 
 namespace quorate::redis {
 
+class AclUsers;
+
 // `spec` is null for an unknown command.
-const char* refusal_of_call(const ShardEngine& engine, const Request& script, bool is_read_only,
+const char* refusal_of_call(const ShardEnv& env, const Request& script, bool is_read_only,
                             bool has_written, const CommandSpec* spec, Args args);
 // Finds the call's keys in the database that the script has selected. A lone node loads those of
 // this shard into memory.
-const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args args,
-                           uint16_t shown_db, std::vector<object::Key>& keys);
+const char* load_call_keys(ShardEnv& env, const CommandSpec& spec, Args args, uint16_t shown_db,
+                           std::vector<object::Key>& keys);
 // Pushes the result of redis.acl_check_cmd().
-const char* push_permission(ShardEngine& engine, const Request& script, uint16_t shown_db,
-                            std::vector<std::string_view>& args, lua_State* lua);
+const char* push_permission(ShardEnv& env, const AclUsers& users, const Request& script,
+                            uint16_t shown_db, std::vector<std::string_view>& args, lua_State* lua);
 
 }  // namespace quorate::redis

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/acl/access_control.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/routing/batch_run.h"
@@ -11,7 +12,7 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/error_reply.h"
@@ -45,11 +46,16 @@ constexpr const char* kKilled = "ERR Script killed by user with SCRIPT KILL...";
 
 }  // namespace
 
-ScriptRun::ScriptRun(ShardEngine& engine, std::shared_ptr<Script> script, Caller caller)
-    : engine_(engine), script_(std::move(script)), lua_(engine.scripts().lua()), caller_(caller) {}
+ScriptRun::ScriptRun(DispatchEnv& env, const Parts& parts, std::shared_ptr<Script> script,
+                     Caller caller)
+    : env_(env),
+      parts_(parts),
+      script_(std::move(script)),
+      lua_(parts.scripts.lua()),
+      caller_(caller) {}
 
 ScriptRun::~ScriptRun() {
-  if (busy_) engine_.scripts().set_busy(nullptr);  // The shard shuts down.
+  if (busy_) parts_.scripts.set_busy(nullptr);  // The shard shuts down.
   drop_thread();
 }
 
@@ -64,9 +70,9 @@ void ScriptRun::drop_thread() {
 
 bool ScriptRun::start(const Request& request, bool read_only) {
   request_ = request;
-  receipt_ = engine_.runner().receipt();
+  receipt_ = env_.runner().receipt();
   read_only_ = read_only || script_->has(script_flag::kNoWrites);
-  if (engine_.clustered()) {
+  if (env_.clustered()) {
     for (const object::Key& key : request.keys) declared_.emplace_back(key.slot, key.db, key.hash);
     std::ranges::sort(declared_);
   }
@@ -74,7 +80,7 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     locked_by_caller_ = has_script_lock_ = true;
     driver_.join(*request.transaction);
   }
-  if (Speculation* const enclosing = engine_.runner().speculation()) {
+  if (Speculation* const enclosing = env_.runner().speculation()) {
     if (enclosing->is_abandoned() || !run_within(*enclosing)) {
       write_error(kKeyNotAvailable);  // The speculation is undone, so no client gets this.
     }
@@ -87,7 +93,7 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     }
     if (needs_speculation()) return speculate();
   }
-  const uint64_t mark = engine_.store().log().mark();
+  const uint64_t mark = env_.store().log().mark();
   begin();
   const bool has_ended = run();
   if (!has_ended && !has_locks()) unlocked_since_ = mark;
@@ -98,12 +104,12 @@ bool ScriptRun::must_lock_first() const {
   const auto will_leave_slot = [this] {
     return script_->reach == Script::Reach::any && !has_tag();
   };
-  if (!engine_.clustered()) return will_leave_slot();
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  if (!env_.clustered()) return will_leave_slot();
+  const cluster::ClusterView& view = *env_.shard_cluster()->view();
   const auto is_here = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot) && view.self_leads(key.slot);
+    return env_.store().shape().owns(key.slot) && view.self_leads(key.slot);
   };
-  const bool has_one_group = view.has_one_leader() && engine_.shards() == 1;
+  const bool has_one_group = view.has_one_leader() && env_.shards() == 1;
   const bool will_leave_group = request_.db == 0 && !has_one_group && will_leave_slot();
   return caller_ == Caller::waits_without_keys || will_leave_group ||
          !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
@@ -112,13 +118,13 @@ bool ScriptRun::must_lock_first() const {
 // In a cluster, a script in database 0 that declares no key does not speculate. It was not routed
 // to any leader, so it must lock every key that it uses anyway.
 bool ScriptRun::needs_speculation() const {
-  if (engine_.clustered()) return !request_.keys.empty() || request_.db != 0;
-  return engine_.shards() > 1 || engine_.placement().is_changing() ||
-         !engine_.scheduler().lock_table().idle();
+  if (env_.clustered()) return !request_.keys.empty() || request_.db != 0;
+  return env_.shards() > 1 || env_.placement().is_changing() ||
+         !env_.scheduler().lock_table().idle();
 }
 
 bool ScriptRun::speculate() {
-  Speculation speculation(engine_, request_);
+  Speculation speculation(env_, request_);
   run_within(speculation);
   if (speculation.end(request_)) return true;
   effects_ = Effects::none;
@@ -144,15 +150,15 @@ bool ScriptRun::needs_script_lock() const {
 
 void ScriptRun::begin() {
   state_ = State::runnable;
-  db_ = engine_.databases().shown(request_.db);
+  db_ = env_.databases().shown(request_.db);
   protocol_ = 2;
   monitored_calls_.clear();
-  began_us_ = engine_.times().now_us();
-  const bool must_stay_responsive = (engine_.clustered() && may_wait()) || speculation_ != nullptr;
+  began_us_ = parts_.times.now_us();
+  const bool must_stay_responsive = (env_.clustered() && may_wait()) || speculation_ != nullptr;
   slice_end_us_ = began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us())
                                                     : busy_after_us());
   // Lua's heap limit grows with proto-max-bulk-len, so that scripts can handle the largest values.
-  const auto bulk_bytes_max = static_cast<size_t>(engine_.settings().bulk_bytes_max);
+  const auto bulk_bytes_max = static_cast<size_t>(env_.settings().bulk_bytes_max);
   lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
   thread_ = lua_->begin(script_->function);
   const Args args = request_.args.subspan(kKeyCount + 1);
@@ -175,13 +181,13 @@ bool ScriptRun::run() {
     lua_->put_arguments("KEYS", std::exchange(keys_, LUA_NOREF));
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
-  engine_.runner().begin_running();
+  env_.runner().begin_running();
   if (transaction_ != nullptr) transaction_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
   if (transaction_ != nullptr) transaction_->end_prepare();
   const bool may_restart = transaction_ != nullptr && !locked_by_caller_;
-  if ((ended && !may_restart) || has_all_slots()) monitored_calls_.show(engine_);
-  engine_.runner().end_running(request_);
+  if ((ended && !may_restart) || has_all_slots()) monitored_calls_.show(env_.subscriptions());
+  env_.runner().end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
     keys_ = lua_->take_arguments("KEYS");
@@ -190,10 +196,10 @@ bool ScriptRun::run() {
   }
   reply_.clear();
   ReplyWriter reply(reply_, request_.protocol);
-  if (effects_ != Effects::none) engine_.spanning_writes().note_script(request_, used_keys_);
+  if (effects_ != Effects::none) parts_.spanning_writes.note_script(request_, used_keys_);
   write_script_outcome(*lua_, *thread_, script_->name, protocol_, reply);
   if (transaction_ == nullptr) prevent_retry();
-  engine_.times().took(request_, nullptr, engine_.times().now_us() - began_us_, 1, reply_.size());
+  parts_.times.took(request_, nullptr, parts_.times.now_us() - began_us_, 1, reply_.size());
   drop_thread();
   state_ = State::ended;
   return true;
@@ -208,7 +214,7 @@ void ScriptRun::write_error(std::string_view error) {
 // with -ERR and returns true. The cluster would otherwise retry the script, and repeat its effects.
 bool ScriptRun::prevent_retry() {
   const bool asks = effects_ != Effects::none && asks_for_retry(code_in_reply(reply_.view()));
-  if (!asks || !engine_.clustered()) return false;
+  if (!asks || !env_.clustered()) return false;
   write_error(kNotRetried + std::string(reason_of(reply_.view())));
   return true;
 }
@@ -216,7 +222,7 @@ bool ScriptRun::prevent_retry() {
 // ---- scripts that run long
 
 const char* ScriptRun::poll() {
-  if (killed_ == nullptr && engine_.times().now_us() >= slice_end_us_) {
+  if (killed_ == nullptr && parts_.times.now_us() >= slice_end_us_) {
     if (may_wait() || speculation_ != nullptr) {
       state_ = State::awaits_slice;
       lua_->leave();
@@ -228,17 +234,17 @@ const char* ScriptRun::poll() {
 }
 
 Async<void> ScriptRun::await_slice() {
-  if (!busy_ && engine_.times().now_us() >= began_us_ + busy_after_us()) set_busy(true);
-  co_await runtime::yield(engine_.loop());
-  slice_end_us_ = engine_.times().now_us() + kSliceUs;
+  if (!busy_ && parts_.times.now_us() >= began_us_ + busy_after_us()) set_busy(true);
+  co_await runtime::yield(env_.loop());
+  slice_end_us_ = parts_.times.now_us() + kSliceUs;
 }
 
 void ScriptRun::set_busy(bool on) {
   busy_ = on;
-  engine_.scripts().set_busy(on ? this : nullptr);
+  parts_.scripts.set_busy(on ? this : nullptr);
   const std::string_view killer = !on ? "" : script_->is_function ? "FUNCTION KILL" : "SCRIPT KILL";
-  for (unsigned i = 0; i < engine_.shards(); ++i) {
-    engine_.engine(i).post([killer](ShardEngine& there) { there.availability().set_busy(killer); });
+  for (unsigned i = 0; i < env_.shards(); ++i) {
+    env_.handle(i).post([killer](DispatchEnv& there) { there.availability().set_busy(killer); });
   }
 }
 
@@ -253,27 +259,27 @@ bool ScriptRun::kill() {
 void ScriptRun::call(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_))
     return push_call_error(lua, why);
-  const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
+  const CommandSpec* const spec = env_.commands().find_for_client(args_, args_[0]);
   const bool has_written = effects_ != Effects::none;
-  if (const char* const why =
-          refusal_of_call(engine_, request_, read_only_, has_written, spec, args_))
+  if (const char* const why = refusal_of_call(env_, request_, read_only_, has_written, spec, args_))
     return push_call_error(lua, why);
-  const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_, db_);
+  const std::string denial =
+      parts_.access.denial_in_script(request_.restricted_as, *spec, args_, db_);
   if (!denial.empty()) return push_call_error(lua, denial);
-  if (const char* const why = load_call_keys(engine_, *spec, args_, db_, call_keys_))
+  if (const char* const why = load_call_keys(env_, *spec, args_, db_, call_keys_))
     return push_call_error(lua, why);
   const auto available = [this](const object::Key& key) { return is_available(key); };
   std::ranges::for_each(call_keys_, [this](const object::Key& key) { note_reach(key); });
   const bool may_suspend = may_wait() || speculation_ != nullptr;
-  const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
+  const bool uses_all_nodes = env_.clustered() && is_gathered(*spec);
   if (uses_all_nodes && !may_suspend) return push_call_error(lua, kCannotWait);
   if (uses_all_nodes && spec->locks_matches) uses_undeclared_ = true;
-  const bool needs_lock = (engine_.placement().is_changing() && meets_moving_keys(*spec)) ||
+  const bool needs_lock = (env_.placement().is_changing() && meets_moving_keys(*spec)) ||
                           (uses_all_nodes && transaction_ != nullptr) ||
                           (may_suspend && must_lock_for(*spec));
   const Request request = request_for(*spec);
-  if (is_monitored(engine_)) monitored_calls_.add(engine_, request);
-  if (const SortScript sort(request, engine_); sort && may_suspend) {
+  if (is_monitored(env_.subscriptions())) monitored_calls_.add(env_, request);
+  if (const SortScript sort(request, env_); sort && may_suspend) {
     uses_undeclared_ = true;  // Its patterns name keys that may be anywhere.
     wait_for_call(sort.request());
   } else if (needs_lock || !std::ranges::all_of(call_keys_, available) ||
@@ -301,8 +307,8 @@ void ScriptRun::call(lua_State* lua) {
 bool ScriptRun::meets_moving_keys(const CommandSpec& spec) {
   const bool meets =
       is_gathered(spec) || std::ranges::any_of(call_keys_, [this](const object::Key& key) {
-        return (!is_declared(key) || engine_.placement().is_sealed()) &&
-               !engine_.key_mover().is_usable(key, KeyMover::Caller::script);
+        return (!is_declared(key) || env_.placement().is_sealed()) &&
+               !parts_.key_mover.is_usable(key, KeyMover::Caller::script);
       });
   uses_undeclared_ = uses_undeclared_ || meets;
   return meets;
@@ -317,7 +323,7 @@ void ScriptRun::wait_for_call(const Request& call) {
 
 const char* ScriptRun::check_permission(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_)) return why;
-  return push_permission(engine_, request_, db_, args_, lua);
+  return push_permission(env_, parts_.access.users(), request_, db_, args_, lua);
 }
 
 bool ScriptRun::is_declared(const object::Key& key) const {
@@ -325,17 +331,17 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 }
 
 bool ScriptRun::is_available(const object::Key& key) {
-  const coordinator::SlotLockTable& lock_table = engine_.scheduler().lock_table();
-  if (!engine_.store().shape().owns(key.slot)) return false;
+  const coordinator::SlotLockTable& lock_table = env_.scheduler().lock_table();
+  if (!env_.store().shape().owns(key.slot)) return false;
   // A key that cannot be read from disk counts as unavailable. The script then runs as a
   // transaction, which finds the key at another replica.
-  if (engine_.clustered() && !engine_.store().load_blocking(key)) return false;
+  if (env_.clustered() && !env_.store().load_blocking(key)) return false;
   if (transaction_ != nullptr) {
     return (transaction_->is_here(key) || transaction_->try_lock_here(key)) &&
-           engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
+           env_.shard_cluster()->admission().rely_on({&key.slot, 1});
   }
   if (lock_table.kept(key)) return false;
-  if (engine_.clustered()) return is_available_without_lock(key);
+  if (env_.clustered()) return is_available_without_lock(key);
   return has_locks() || !may_wait() || !lock_table.closed(key);
 }
 
@@ -343,12 +349,12 @@ bool ScriptRun::is_available(const object::Key& key) {
 // keep up (the send window), because that was checked once for the whole script.
 bool ScriptRun::is_available_without_lock(const object::Key& key) {
   using Certainty = coordinator::Admission::Certainty;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::ShardCluster& cluster = *env_.shard_cluster();
   coordinator::Admission& admission = cluster.admission();
   if (speculation_ != nullptr && !speculation_->stays_in_group(key)) return false;
   if (is_declared(key) && cluster.view()->self_leads(key.slot)) return true;
   if (may_wait() && speculation_ == nullptr) return false;
-  if (!engine_.scheduler().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
+  if (!env_.scheduler().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
       !admission.rely_on({&key.slot, 1}) || admission.meets_other_kind(key, request_.quorums)) {
     return false;
   }
@@ -367,32 +373,32 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
     return spec.has(command_flag::kWrite) || spec.changes_unnamed_keys() ||
            (is_about_all(spec) && spec.group.subject != Subject::connection);
   }
-  if (engine_.clustered()) {
+  if (env_.clustered()) {
     return is_gathered(spec) && !locked_by_caller_ && transaction_ == nullptr && !is_irrevocable();
   }
   // A search counts as using all shards even if there is only one, because it ends in a later task.
   const bool uses_all_shards =
-      (engine_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
+      (env_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
   return (spec.changes_unnamed_keys() || uses_all_shards) && !has_all_slots();
 }
 
 // Whether the call transfers a large value within a speculation on a lone node. The script then
 // takes locks instead, because the speculation would have to copy the value to be able to undo it.
 bool ScriptRun::is_slow_to_undo(const Request& call) const {
-  return speculation_ != nullptr && !engine_.clustered() && !call.keys.empty() &&
-         transfers_large_value(engine_, call);
+  return speculation_ != nullptr && !env_.clustered() && !call.keys.empty() &&
+         transfers_large_value(env_, call);
 }
 
 void ScriptRun::note_reach(const object::Key& key) {
   used_keys_.note(request_.keys, key);
   const bool shares_the_slot = key.db != 0 && key.db == request_.db;
-  if (uses_undeclared_ || !engine_.clustered() || shares_the_slot) return;
+  if (uses_undeclared_ || !env_.clustered() || shares_the_slot) return;
   const auto slot_of = [](const DeclaredKey& declared) { return std::get<0>(declared); };
   uses_undeclared_ = !std::ranges::binary_search(declared_, key.slot, {}, slot_of);
 }
 
 Request ScriptRun::request_for(const CommandSpec& spec) const {
-  const uint16_t db = engine_.databases().stored(db_);
+  const uint16_t db = env_.databases().stored(db_);
   Request request{&spec,
                   args_,
                   call_keys_,
@@ -411,30 +417,30 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
 
 void ScriptRun::run_call(const Request& request) {
   const CommandSpec& spec = *request.spec;
-  ClientState& client = engine_.scripts().client();
+  ClientState& client = parts_.scripts.client();
   client.db = request.db;
   client.protocol = protocol_;
   std::function<Finish()> deferred;
   if (call_keys_.empty()) deferred = [this] { return defer(); };
-  const uint64_t journal_end = engine_.store().journal().end_position();
+  const uint64_t journal_end = env_.store().journal().end_position();
   reply_.clear();
-  if (engine_.clustered() && is_gathered(spec)) {
-    reply_from_cluster(engine_, request, nullptr, defer());
+  if (env_.clustered() && is_gathered(spec)) {
+    reply_from_cluster(env_, request, nullptr, defer());
   } else {
-    engine_.runner().run(request, reply_, &client, std::move(deferred));
+    env_.runner().run(request, reply_, &client, std::move(deferred));
   }
   if (state_ == State::awaits_reply && deferred_reply_ && deferred_reply_->is_set()) {
     reply_.clear();
     reply_.append(deferred_reply_->take());
     state_ = State::runnable;
   }
-  db_ = engine_.databases().shown(client.db);
-  const bool writes = engine_.store().journal().end_position() != journal_end ||
+  db_ = env_.databases().shown(client.db);
+  const bool writes = env_.store().journal().end_position() != journal_end ||
                       (state_ == State::awaits_reply && spec.may_write());
   const bool publishes = spec.has(command_flag::kPubsub);
   const bool has_published =
-      publishes && transaction_ == nullptr && engine_.subscriptions().held_messages() == nullptr;
-  if (publishes || (engine_.store().preparer().is_preparing() && spec.may_write())) {
+      publishes && transaction_ == nullptr && env_.subscriptions().held_messages() == nullptr;
+  if (publishes || (env_.store().preparer().is_preparing() && spec.may_write())) {
     note(Effects::prepared);
   }
   if (writes || has_published) note(Effects::irrevocable);
@@ -445,7 +451,7 @@ void ScriptRun::run_call(const Request& request) {
 // command's handler has returned.
 Finish ScriptRun::defer() {
   state_ = State::awaits_reply;
-  const auto& future = deferred_reply_.emplace(engine_.loop());
+  const auto& future = deferred_reply_.emplace(env_.loop());
   return [set = future.setter(), protocol = protocol_](const auto& write) {
     OutputBuffer bytes;
     ReplyWriter reply(bytes, protocol);

@@ -10,7 +10,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/transactions/keyspace_read.h"
 #include "quorate/dispatch/transactions/locked_commands.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"
@@ -38,14 +38,14 @@ void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver
   if (run->state_ == State::awaits_keys && !run->is_irrevocable() && !run->locked_by_caller_) {
     run->drop_thread();
   }
-  ShardEngine& engine = run->engine_;
-  engine.coroutines().start(send_reply(std::move(run), &receiver, std::move(ended)));
+  DispatchEnv& env = run->env_;
+  env.coroutines().start(send_reply(std::move(run), &receiver, std::move(ended)));
 }
 
 Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
                                   Ended ended) {
   std::string reply = co_await run->run_and_commit();
-  run->engine_.scheduler().after_turn(
+  run->env_.scheduler().after_turn(
       *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
 }
 
@@ -61,7 +61,7 @@ Async<std::string> ScriptRun::run_and_commit() {
     // Only a lone node locks all slots. It unlocks them without awaiting the commit, because
     // send_reply() waits for the journal.
     if (has_all_slots()) driver_.end(is_irrevocable()).start();
-    if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
+    if (uses_undeclared_ && env_.clustered()) reach() = Script::Reach::any;
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
     if (reach() == Script::Reach::unknown) reach() = Script::Reach::declared;
 
@@ -69,16 +69,16 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (receipt_) transaction_->decision().reply = reply_.view();
     const Outcome outcome = co_await driver_.end();
     if (outcome != Outcome::refused) {
-      monitored_calls_.show(engine_);
-      engine_.subscriptions().deliver();
+      monitored_calls_.show(env_.subscriptions());
+      env_.subscriptions().deliver();
     }
     if (outcome != Outcome::refused || restarts == kRestartsMax ||
-        (receipt_ && !receipt_->may_run(engine_))) {
+        (receipt_ && !receipt_->may_run(env_))) {
       if (outcome == Outcome::refused && had_asked_for_retry) co_return std::string(kNothingDone);
       co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
     }
 
-    co_await runtime::delay(engine_.loop(), kTryAgainUs);
+    co_await runtime::delay(env_.loop(), kTryAgainUs);
     co_await start_over();
   }
 }
@@ -87,7 +87,7 @@ Async<std::string> ScriptRun::run_and_commit() {
 Async<runtime::Status> ScriptRun::run_to_end() {
   std::string reply;  // The script resumes with a view of it.
   while (state_ != State::ended) {
-    if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
+    if ((state_ != State::awaits_reply || !env_.clustered()) && !has_locks()) {
       runtime::Status locked = co_await lock();
       if (!locked) co_return locked;
     }
@@ -114,9 +114,7 @@ Async<runtime::Status> ScriptRun::run_to_end() {
 
 bool ScriptRun::call_leaves_shard() const {
   if (call_.size() == 0) return false;
-  const auto is_here = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot);
-  };
+  const auto is_here = [&](const object::Key& key) { return env_.store().shape().owns(key.slot); };
   const auto keys = call_.request(0).keys;
   return keys.empty() || !std::ranges::all_of(keys, is_here);
 }
@@ -124,10 +122,10 @@ bool ScriptRun::call_leaves_shard() const {
 Async<runtime::Status> ScriptRun::lock() {
   // On a lone node, a script that needs another shard is marked, so that its next run locks all
   // slots from the start. One that only met a locked key or ran for long is not marked.
-  const bool is_alone = !engine_.clustered();
-  if (is_alone && engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
+  const bool is_alone = !env_.clustered();
+  if (is_alone && env_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
   has_script_lock_ = is_alone || needs_script_lock();
-  const uint16_t stored_db = engine_.databases().stored(db_);
+  const uint16_t stored_db = env_.databases().stored(db_);
   // Changes that the script has made without locks join its transaction. It ran without a
   // speculation only because no other lock was held, so they are still in the current journal
   // batch.
@@ -136,7 +134,7 @@ Async<runtime::Status> ScriptRun::lock() {
                                                   .any_keys = has_script_lock_,
                                                   .request = &request_,
                                                   .changes_since = mark});
-  db_ = engine_.databases().shown(stored_db);  // SWAPDB may have come first.
+  db_ = env_.databases().shown(stored_db);  // SWAPDB may have come first.
   if (transaction_ == nullptr) co_return status;
   transaction_->decision().receipt = receipt_;
   if (is_irrevocable()) transaction_->note_change();
@@ -155,18 +153,18 @@ Async<void> ScriptRun::start_over() {
 Async<std::string> ScriptRun::call_elsewhere() {
   QUORATE_ASSERT(state_ == State::awaits_keys && has_locks());
   const Request& call = call_.request(0);
-  if (engine_.placement().is_changing()) {
+  if (env_.placement().is_changing()) {
     if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
-    const runtime::Status prepared = co_await engine_.key_mover().prepare_call(call);
+    const runtime::Status prepared = co_await parts_.key_mover.prepare_call(call);
     if (!prepared) driver_.refuse_commit();
     if (!prepared) co_return error_reply(prepared.error());
   }
-  call_.follow_rules(engine_.placement());
+  call_.follow_rules(env_.placement());
   const bool may_commit_round =
       transaction_ != nullptr && is_gathered(*call.spec) && !transaction_->commits_once() &&
-      !can_read_keyspace(engine_, *call.spec) && transaction_->has_uncommitted_effects();
+      !can_read_keyspace(env_, *call.spec) && transaction_->has_uncommitted_effects();
   if (call.spec->may_write() || may_commit_round) note(Effects::irrevocable);
-  LockedCommands commands(engine_, driver_, true);
+  LockedCommands commands(env_, driver_, true);
   co_return co_await commands.run(call);
 }
 

@@ -111,7 +111,7 @@ void argrep_command(CommandContext& context) {
   const auto first = array_bound_argument(context, 2);
   const auto last = first ? array_bound_argument(context, 3) : std::nullopt;
   if (!first || !last) return;
-  ArrayFilter filter(context.engine.loop().clock());
+  ArrayFilter filter(context.env.loop().clock());
   const auto parsed = array_grep_options(context, filter);
   if (!parsed) return;
   const ArrayGrepOptions options = *parsed;

@@ -103,8 +103,8 @@ void cf_reserve_command(CommandContext& context, CuckooRef& filter) {
 }
 
 // A master, or the server that has written an append-only file, may have allowed more layers.
-bool is_of_a_master(ShardEngine& engine) {
-  return engine.availability().loading() || engine.cluster().view().followed();
+bool is_of_a_master(ShardEnv& env) {
+  return env.availability().loading() || env.cluster().view().followed();
 }
 
 enum class Duplicates : uint8_t { added, skipped };
@@ -115,7 +115,7 @@ std::vector<CuckooAdded> add_cuckoo_items(CommandContext& context, CuckooRef& fi
   if (!filter.exists()) {
     if (!create_cuckoo(context, filter, kDefaultCuckoo, capacity)) return {};
   } else if (filter.shape().layers >= CuckooShape::kRefusingLayers &&
-             !is_of_a_master(context.engine)) {
+             !is_of_a_master(context.env)) {
     context.reply.error("Maximum expansions reached");
     return {};
   }

@@ -10,7 +10,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/set_options.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/hash/hash_ref.h"
@@ -204,7 +204,7 @@ void expire_fields(CommandContext& context, TimeForm form) {
     if (!condition_allows(condition, *before, *expiry_ms)) return context.reply.integer(0);
     context.reply.integer(expire_at(context, *hash, field, *expiry_ms) ? 2 : 1);
   });
-  context.engine.key_events().set_event(field_expiry_event(context, *expiry_ms));
+  context.events.set_event(field_expiry_event(context, *expiry_ms));
 }
 
 void reply_field_expiries(CommandContext& context, TimeForm form) {
@@ -415,7 +415,7 @@ bool exceeds_reply_limit(const CommandContext& context, HashRef& hash, Args fiel
   size_t bytes = 0;
   return std::ranges::any_of(fields, [&](std::string_view field) {
     bytes += hash.get(field, scratch).value_or("").size();
-    return bytes > reply_bytes_max(context.engine);
+    return bytes > reply_bytes_max(context.env);
   });
 }
 
@@ -432,8 +432,7 @@ void hgetex_command(CommandContext& context) {
     const auto& after = options->expiry_ms;
     if (before && after && *before != *after) expire_at(context, *hash, field, *after);
   });
-  context.engine.key_events().set_event(
-      field_expiry_event(context, options->expiry_ms.value_or(0)));
+  context.events.set_event(field_expiry_event(context, options->expiry_ms.value_or(0)));
 }
 
 void hsetex_command(CommandContext& context) {
@@ -455,10 +454,9 @@ void hsetex_command(CommandContext& context) {
     hash->set(field, fields[i + 1], is_due ? 0 : expiry_ms);
     if (!is_due) continue;
     hash->remove(field);
-    context.engine.key_events().add_field(field);
+    context.events.add_field(field);
   }
-  if (options->expiry_ms)
-    context.engine.key_events().also(field_expiry_event(context, *options->expiry_ms));
+  if (options->expiry_ms) context.events.also(field_expiry_event(context, *options->expiry_ms));
   context.reply.integer(1);
 }
 

@@ -125,8 +125,7 @@ void json_mget_command(CommandContext& context) {
       budget.charge(document);
     }
     if (at->second) bytes += at->second->size();
-    if (i != 0 && bytes > reply_bytes_max(context.engine))
-      return context.reply.error(kReplyTooLarge);
+    if (i != 0 && bytes > reply_bytes_max(context.env)) return context.reply.error(kReplyTooLarge);
   }
   context.reply.array(context.keys.size());
   for (const object::Key& key : context.keys) {
@@ -216,7 +215,7 @@ void json_debug_memory_command(CommandContext& context) {
   }
   call.reply_each(std::nullopt, [&](const Node& node) {
     if (node.depth == 0) {
-      const size_t bytes = storage::StoreCompression(context.engine.store())
+      const size_t bytes = storage::StoreCompression(context.env.store())
                                .reported_bytes(*call.document().key().entry);
       return context.reply.integer(static_cast<int64_t>(bytes));
     }

@@ -14,7 +14,7 @@
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/list/list_ref.h"
@@ -169,7 +169,7 @@ void move_values(CommandContext& context, const MoveOptions& options) {
     // Pushing first keeps the list from being deleted and created again, without its expiry.
     for (const std::string& value : values) source->push(options.to, value);
     source->remove(options.to == End::front ? first + count : first, count);
-    context.engine.key_events().also(options.to == End::front ? "lpush" : "rpush");
+    context.events.also(options.to == End::front ? "lpush" : "rpush");
     return;
   }
   source->remove(first, count);

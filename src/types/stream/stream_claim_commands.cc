@@ -12,7 +12,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
@@ -193,7 +193,7 @@ void xpending_command(CommandContext& context) {
 
 // Makes blocked XREADGROUPs with CLAIM look at the pending entries again.
 void wake_claimers(CommandContext& context) {
-  KeyWaits& waits = context.engine.key_waits();
+  KeyWaits& waits = context.waits;
   if (waits.waiters() != 0) waits.wake_after(context.keys[0], 0);
 }
 
@@ -205,7 +205,7 @@ bool exceeds_reply_limit(const CommandContext& context, StreamRef& stream,
   size_t bytes = 0;
   return std::ranges::any_of(ids, [&](StreamId id) {
     bytes += stream.fields(id, scratch).value_or("").size();
-    return bytes > reply_bytes_max(context.engine);
+    return bytes > reply_bytes_max(context.env);
   });
 }
 

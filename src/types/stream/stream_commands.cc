@@ -10,7 +10,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/engine/stream_read.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
@@ -105,8 +105,8 @@ std::optional<StreamId> add_entry(CommandContext& context, StreamRef& stream,
   object::ByteWriter out(bytes);
   for (const std::string_view word : context.args.subspan(options.end + 1)) out.sized(word);
   stream.append(std::move(head), *id, bytes);
-  if (trim(stream, options, context.engine.settings()) > 0) {
-    context.engine.key_events().also("xtrim");
+  if (trim(stream, options, context.env.settings()) > 0) {
+    context.events.also("xtrim");
   }
   context.reply.bulk(stream_id_text(*id));
   return id;
@@ -116,7 +116,7 @@ void add_entry_once(CommandContext& context, StreamRef& stream, const TrimOption
                     const IdempotencyOption& option) {
   const std::string iid = option.iid.empty() ? automatic_iid(context.args.subspan(options.end + 1))
                                              : std::string(option.iid);
-  StreamProducers producers(stream, context.engine.settings());
+  StreamProducers producers(stream, context.env.settings());
   const auto known = producers.find(option.producer, iid);
   if (option.is_propagated ? context.args[options.end] == "*" : known.has_value()) {
     if (stream.exists()) producers.count_duplicate();
@@ -158,7 +158,7 @@ void xtrim_command(CommandContext& context) {
   if (!options) return;
   auto stream = open_as<StreamRef>(context);
   if (!stream) return;
-  const uint64_t removed = trim(*stream, *options, context.engine.settings());
+  const uint64_t removed = trim(*stream, *options, context.env.settings());
   context.reply.integer(static_cast<int64_t>(removed));
 }
 
@@ -258,7 +258,7 @@ struct ReadPart {
 // Shortens or drops the parts that exceed MAXCOUNT or MAXSIZE.
 void fit_into(StreamReadBudget budget, CommandContext& context, std::vector<ReadPart>& parts) {
   const bool measures = budget.bytes != UINT64_MAX;
-  if (measures) budget.bytes = std::min<uint64_t>(budget.bytes, reply_bytes_max(context.engine));
+  if (measures) budget.bytes = std::min<uint64_t>(budget.bytes, reply_bytes_max(context.env));
   size_t kept = 0;
   for (; kept < parts.size() && !budget.is_spent(); ++kept) {
     ReadPart& part = parts[kept];
@@ -307,7 +307,7 @@ void xread_command(CommandContext& context) {
   }
   for (const ReadPart& part : found) {
     // One stream may be named many times.
-    if (context.reply.buffer().size() - begin > reply_bytes_max(context.engine)) {
+    if (context.reply.buffer().size() - begin > reply_bytes_max(context.env)) {
       return refuse_large_reply(context, begin);
     }
     part.write_header(context.reply);

@@ -12,7 +12,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/engine/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -358,7 +358,7 @@ void xreadgroup_command(CommandContext& context) {
                              ? deliver_again(read, *ids->ids[i])
                              : claimed.count + deliver_new(read, read.count - claimed.count);
     if (options->block_ms && claimed.next_in_ms != UINT64_MAX) {
-      context.engine.key_waits().wake_after(context.keys[i], claimed.next_in_ms);
+      context.waits.wake_after(context.keys[i], claimed.next_in_ms);
     }
     note_consumer(stream, options->group, options->consumer, context.now_ms(), count > 0);
     if (count > 0 || ids->ids[i]) reply.end_stream(context.keys[i].name, count);

@@ -11,7 +11,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/internal/propagated_command.h"
@@ -247,7 +247,7 @@ void xinfo_stream_command(CommandContext& context) {
   const StreamHead head = stream->head();
   context.reply.map(whole ? 15 : 16);
   reply_head(context.reply, *stream, head);
-  reply_producers(context.reply, {*stream, context.engine.settings()});
+  reply_producers(context.reply, {*stream, context.env.settings()});
   if (whole) return reply_entries_and_groups(context.reply, *stream, head, count);
   context.reply.bulk("groups");
   context.reply.integer(static_cast<int64_t>(groups_of(*stream).size()));

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
@@ -172,7 +172,7 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
     return refuse("ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
   if (options.roughly && !limited) {
-    const uint64_t nodes = kRoughNodes * context.engine.settings().stream_node_entries_max;
+    const uint64_t nodes = kRoughNodes * context.env.settings().stream_node_entries_max;
     options.limit = nodes == 0 ? kRoughLimitMin : std::min(nodes, kRoughLimitMax);
   }
   options.end = at;

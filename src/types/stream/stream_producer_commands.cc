@@ -7,7 +7,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/internal/propagated_command.h"
@@ -34,7 +34,7 @@ void xcfgset_command(CommandContext& context) {
     return apply_producers_patch(context, *stream);
   if (!stream->exists()) return context.reply.error("ERR no such key");
   if (args.size() == 2) return context.reply.error("ERR At least one parameter must be specified");
-  StreamProducers producers(*stream, context.engine.settings());
+  StreamProducers producers(*stream, context.env.settings());
   StreamProducers::Limits limits = producers.limits();
   struct Option {
     std::string_view name, unit;
@@ -76,7 +76,7 @@ void xidmprecord_command(CommandContext& context) {
   if (!stream) return;
   if (!stream->exists()) return context.reply.error("ERR no such key");
   if (!stream->contains(*id)) return context.reply.error("ERR No such message in stream");
-  StreamProducers producers(*stream, context.engine.settings());
+  StreamProducers producers(*stream, context.env.settings());
   const auto known = producers.find(producer, iid);
   if (known && known != id) {
     return context.reply.error(

@@ -8,7 +8,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -33,7 +33,7 @@ std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
   int64_t offset = -1;
   const bool fits =
       number && !__builtin_mul_overflow(*number, counts_fields ? field_bits : 1, &offset);
-  if (!fits || offset < 0 || offset / kByteBits >= context.engine.settings().bulk_bytes_max) {
+  if (!fits || offset < 0 || offset / kByteBits >= context.env.settings().bulk_bytes_max) {
     context.reply.error("ERR bit offset is not an integer or out of range");
     return std::nullopt;
   }

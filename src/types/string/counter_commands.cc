@@ -11,7 +11,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/set_options.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"
@@ -178,7 +178,7 @@ void apply_increx_expiry(CommandContext& context, KeyRef& key, const IncrexOptio
   const uint64_t expiry_ms = *options.expiry_ms;
   if (expiry_ms == 0 && key.expiry_ms() == 0) return;
   context.space.set_expiry(key, expiry_ms);
-  context.engine.key_events().also(expiry_ms == 0 ? "persist" : "expire");
+  context.events.also(expiry_ms == 0 ? "persist" : "expire");
 }
 
 bool expires_at_once(const CommandContext& context, const KeyRef& key,
@@ -209,7 +209,7 @@ void increment_within_bounds(CommandContext& context, IncrexOptions options,
     after = before;
   } else if (is_valid(after - before) && expires_at_once(context, *key, options)) {
     if (key->exists) context.space.remove(*key);
-    context.engine.key_events().set_event("del");
+    context.events.set_event("del");
   } else if (is_valid(after - before) && Counter::store(context, *key, before, after)) {
     apply_increx_expiry(context, *key, options);
   } else {

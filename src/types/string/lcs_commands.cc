@@ -5,7 +5,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -136,7 +136,7 @@ void lcs_command(CommandContext& context) {
   const std::string_view a = text_of(context, keys[0], scratch[0]);
   const std::string_view b = text_of(context, keys[1], scratch[1]);
   // This is the limit on Redis's table. The table here is smaller, but takes as long to fill.
-  const auto bytes_max = static_cast<uint64_t>(context.engine.settings().bulk_bytes_max);
+  const auto bytes_max = static_cast<uint64_t>(context.env.settings().bulk_bytes_max);
   if ((a.size() + 1) * (b.size() + 1) > bytes_max / sizeof(uint32_t)) {
     return context.reply.error(
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");

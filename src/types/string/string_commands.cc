@@ -9,7 +9,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/set_options.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"
@@ -83,7 +83,7 @@ void set_with_options(CommandContext& context) {
       context.space.put(key, context.args[2], expiry_ms);
     } else if (key.exists) {
       context.space.remove(key);
-      context.engine.key_events().set_event("del");
+      context.events.set_event("del");
     }
   }
   if (options->get) return;
@@ -93,7 +93,7 @@ void set_with_options(CommandContext& context) {
 
 // Whether a string may grow to this size. If not, it writes an error reply.
 bool fits(CommandContext& context, uint64_t bytes) {
-  if (bytes <= static_cast<uint64_t>(context.engine.settings().bulk_bytes_max)) return true;
+  if (bytes <= static_cast<uint64_t>(context.env.settings().bulk_bytes_max)) return true;
   context.reply.error(kStringTooLong);
   return false;
 }

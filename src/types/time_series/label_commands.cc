@@ -16,6 +16,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/transactions/distributed_transaction.h"
 #include "quorate/dispatch/transactions/pending_replies.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/session/session_table.h"
@@ -75,7 +76,7 @@ std::unexpected<runtime::Error> matches_have_changed() {
 class ScatteredQuery {
  public:
   ScatteredQuery(CommandContext& context, Args args, LabelScan scan)
-      : engine_(context.engine), scan_(std::move(scan)), finish_(context.defer()) {
+      : engine_(engine_of(context)), scan_(std::move(scan)), finish_(context.defer()) {
     Request request = context.request();
     request.args = args;
     request.keys = {};
@@ -319,7 +320,7 @@ class ScatteredQuery {
 // A read that need not see every acknowledged write does not wait for transactions either.
 bool reads_strictly(const CommandContext& context) {
   const cluster::Quorum quorum =
-      context.request().quorums.in(context.engine.shard_cluster()->view()->quorum());
+      context.request().quorums.in(context.env.shard_cluster()->view()->quorum());
   return quorum.read + quorum.write > quorum.replicas;
 }
 
@@ -332,12 +333,12 @@ void label_command(CommandContext& context) {
   if (!query) return reply_failure(context, query.error());
   LabelScan scan{*std::move(query), context.db};
   if (!is_part) {
-    return context.engine.coroutines().start(
+    return context.env.coroutines().start(
         std::make_unique<ScatteredQuery>(context, args, std::move(scan)));
   }
   scan.slots = *context.slots;
   scan.awaits_intents = reads_strictly(context);
-  scan_labels(context.engine, std::move(scan), context.args[1],
+  scan_labels(engine_of(context), std::move(scan), context.args[1],
               [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                 (*finish)([&](ReplyWriter& reply) {
                   if (!parts) return reply.error(error_text(parts.error()));

@@ -7,12 +7,7 @@
 
 namespace quorate::redis {
 
-LabelIndex& LabelIndex::of(ShardEngine& engine) {
-  if (engine.label_index() == nullptr) engine.label_index() = std::make_shared<LabelIndex>(engine);
-  return *engine.label_index();
-}
-
-LabelIndex::LabelIndex(ShardEngine& engine) : engine_(engine), store_(engine.store()) {
+LabelIndex::LabelIndex(ShardEnv& env) : env_(env), store_(env.store()) {
   store_.subscribe(storage::StoreEvent::write, *this);
 }
 
@@ -28,7 +23,7 @@ void LabelIndex::Database::note_change(const series::Labels::value_type& label) 
 }
 
 object::Key LabelIndex::key_of(uint16_t db, const Id& id) const {
-  return object::Key::in_slot(id.first, id.second, db, engine_.hash_seed());
+  return object::Key::in_slot(id.first, id.second, db, env_.hash_seed());
 }
 
 void LabelIndex::will_write(storage::RecordType type, const object::Key& key,
@@ -46,7 +41,7 @@ void LabelIndex::undone(const object::Key& key) {
   if (!databases_.contains(key.db)) return;
   written_.emplace_back(key.db, Id(key.slot, key.name));
   if (written_.size() > 1) return;
-  engine_.loop().post([index = weak_from_this()] {
+  env_.loop().post([index = weak_from_this()] {
     if (const auto self = index.lock()) self->read_written();
   });
 }
@@ -70,11 +65,11 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
   const coordinator::KeyRef ref{key, store_.find(key), true};
   series::Labels labels;
   if (storage::is_visible(ref.entry) && ref.type() == series::SeriesRef::kType)
-    labels = series::SeriesRef(engine_.scheduler().keys(), ref).labels();
+    labels = series::SeriesRef(env_.scheduler().keys(), ref).labels();
   if (const auto old = database.labels.find(id); old != database.labels.end()) {
     if (old->second == labels) return;
     for (const auto& label : old->second) {
-      if (!engine_.clustered()) database.note_change(label);
+      if (!env_.clustered()) database.note_change(label);
       std::set<const Id*>& keys = database.keys[label];
       keys.erase(&old->first);
       if (keys.empty()) database.keys.erase(label);
@@ -90,7 +85,7 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
 }
 
 std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
-  coordinator::KeySpace& space = engine_.scheduler().keys();
+  coordinator::KeySpace& space = env_.scheduler().keys();
   const coordinator::KeyRef key = space.open(key_of(db, id));
   if (!key.exists || key.type() != series::SeriesRef::kType) return std::nullopt;
   return std::optional<series::SeriesRef>(std::in_place, space, key);
@@ -98,12 +93,12 @@ std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
 
 runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {
   constexpr uint64_t kLongTurnUs = 2000;
-  if (engine_.loop().turn_us() > kLongTurnUs) {
-    co_await runtime::yield(engine_.loop());
+  if (env_.loop().turn_us() > kLongTurnUs) {
+    co_await runtime::yield(env_.loop());
   }
   const object::Key key = key_of(db, id);
   if (!store_.needs_load(key)) co_return runtime::Status();
-  const runtime::Future<runtime::Status> loaded(engine_.loop());
+  const runtime::Future<runtime::Status> loaded(env_.loop());
   store_.load(key, loaded.setter());
   runtime::Status status = co_await loaded;
   if (!status) co_return status;
@@ -114,7 +109,7 @@ runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
                                                                     series::Labels any) {
   if (!databases_.contains(db)) {
     databases_[db] = std::make_shared<Database>();
-    databases_[db]->first_version = engine_.random().next();
+    databases_[db]->first_version = env_.random().next();
   }
   const std::shared_ptr<Database> database = databases_[db];  // A flush may drop it.
   if (!database->is_walked) {
@@ -122,7 +117,7 @@ runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
                                                        storage::ElementType type) {
       if (type == series::SeriesRef::kType) unread.emplace(slot_of(position), name);
     };
-    KeyWalk walk(engine_, {.db = db}, std::move(note));
+    KeyWalk walk(env_, {.db = db}, std::move(note));
     const runtime::Result<Position> reached = co_await walk.run();
     if (!reached) co_return std::unexpected(reached.error());
     database->is_walked = true;
@@ -137,7 +132,7 @@ runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
   std::ranges::sort(any);
   any.erase(std::unique(any.begin(), any.end()), any.end());
   std::vector<Id> ids;
-  if (engine_.clustered() || !engine_.scheduler().lock_table().has_transactions())
+  if (env_.clustered() || !env_.scheduler().lock_table().has_transactions())
     database->may_be_partial = false;
   if (database->may_be_partial) ++database->first_version;
   uint64_t version = database->first_version;

@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/runtime/async.h"
 #include "quorate/storage/store/store_feed.h"
 
@@ -38,9 +38,7 @@ class LabelIndex final : private storage::StoreSubscriber,
     uint64_t version = 0;
   };
 
-  // Returns the shard's index.
-  static LabelIndex& of(ShardEngine& engine);
-  explicit LabelIndex(ShardEngine& engine);
+  explicit LabelIndex(ShardEnv& env);
   ~LabelIndex() override;
   LabelIndex(const LabelIndex&) = delete;
   LabelIndex& operator=(const LabelIndex&) = delete;
@@ -78,7 +76,7 @@ class LabelIndex final : private storage::StoreSubscriber,
   void refresh(uint16_t db, Database& database, const Id& id);
   object::Key key_of(uint16_t db, const Id& id) const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   storage::ShardStore& store_;
   std::map<uint16_t, std::shared_ptr<Database>> databases_;
   std::vector<std::pair<uint16_t, Id>> written_;  // in this turn, with their databases

@@ -7,6 +7,7 @@
 
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/prepared_keys.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
@@ -30,17 +31,22 @@ struct ShardTask : LabelScan {
 
 std::string tagged(PartTag tag, const std::string& bytes) { return static_cast<char>(tag) + bytes; }
 
-uint64_t version_if_unlocked(ShardEngine& engine, const object::Key& key) {
-  if (engine.scheduler().lock_table().closed(key) ||
-      storage::is_being_replaced(engine.store().elections().intents(), key)) {
+LabelIndex& label_index_of(ShardEngine& engine) {
+  if (engine.label_index() == nullptr) engine.label_index() = std::make_shared<LabelIndex>(engine);
+  return *engine.label_index();
+}
+
+uint64_t version_if_unlocked(ShardEnv& env, const object::Key& key) {
+  if (env.scheduler().lock_table().closed(key) ||
+      storage::is_being_replaced(env.store().elections().intents(), key)) {
     return Match::kLocked;
   }
-  coordinator::KeySpace& space = engine.scheduler().keys();
-  return space.version({key, engine.store().find(key), true});
+  coordinator::KeySpace& space = env.scheduler().keys();
+  return space.version({key, env.store().find(key), true});
 }
 
 // Returns what the task wants of a series, which may be empty.
-runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task, SeriesRef& series,
+runtime::Result<std::string> examine(ShardEnv& env, const ShardTask& task, SeriesRef& series,
                                      size_t& values) {
   Match match{std::string(series.key().name)};
   if (task.round == Round::open_buckets) {
@@ -52,7 +58,7 @@ runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task,
   }
   match.labels = series.labels();
   if (!task.query.matches(match.labels)) return "";
-  match.version = version_if_unlocked(engine, series.key());
+  match.version = version_if_unlocked(env, series.key());
   if (task.query.kind == LabelQuery::Kind::names) {  // New samples do not concern it.
     const uint64_t version = match.version == Match::kLocked ? Match::kLocked : Match::kLocked + 1;
     return tagged(PartTag::match, Match{.name = match.name, .version = version}.encode());
@@ -78,11 +84,11 @@ std::unexpected<runtime::Error> unreadable(const std::string& reason) {
   return runtime::fail("ERR the keys could not be read from disk: " + reason);
 }
 
-std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTask& task) {
+std::vector<LabelIndex::Id> sources_on_shard(ShardEnv& env, const ShardTask& task) {
   std::vector<LabelIndex::Id> ids;
   for (const auto& pair : task.pairs) {
-    const uint16_t slot = engine.placement().key(pair.first, task.db).slot;
-    if (engine.store().shape().owns(slot) && (ids.empty() || ids.back().second != pair.first))
+    const uint16_t slot = env.placement().key(pair.first, task.db).slot;
+    if (env.store().shape().owns(slot) && (ids.empty() || ids.back().second != pair.first))
       ids.emplace_back(slot, pair.first);
   }
   return ids;
@@ -91,7 +97,7 @@ std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTas
 runtime::Result<std::string> examine_key(ShardEngine& engine, const ShardTask& task,
                                          const LabelIndex::Id& id, size_t& values) {
   try {
-    std::optional<SeriesRef> series = LabelIndex::of(engine).open(task.db, id);
+    std::optional<SeriesRef> series = label_index_of(engine).open(task.db, id);
     return series ? examine(engine, task, *series, values) : "";
   } catch (const storage::UnreadableSegment& error) {
     return unreadable(error.what());
@@ -108,7 +114,7 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
                               "a transaction that may change the series has not completed");
     }
   }
-  LabelIndex& index = LabelIndex::of(engine);
+  LabelIndex& index = label_index_of(engine);
   const uint64_t flushes = index.flushes();
   LabelIndex::Found candidates;
   if (task->round == Round::open_buckets) {
@@ -143,7 +149,7 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
 }
 
 runtime::Async<void> report_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task,
-                                  ShardEngine::Continuation<Parts> done) {
+                                  Continuation<Parts> done) {
   Parts parts = co_await examine_shard(engine, std::move(task));
   done(std::move(parts));
 }
@@ -170,8 +176,8 @@ void scan_labels(ShardEngine& engine, LabelScan scan, std::string_view task,
     std::ranges::sort(decoded.pairs);
   }
   engine.on_every_shard_async<Parts>(
-      [shared = std::make_shared<const ShardTask>(std::move(decoded))](
-          ShardEngine& shard, ShardEngine::Continuation<Parts> finish) {
+      [shared = std::make_shared<const ShardTask>(std::move(decoded))](ShardEngine& shard,
+                                                                       Continuation<Parts> finish) {
         shard.coroutines().start(report_shard(shard, shared, std::move(finish)));
       },
       [done = std::move(done)](std::vector<Parts> shards) {

@@ -9,11 +9,15 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/error.h"
 
 #include "types/time_series/label_query.h"
+
+namespace quorate::redis {
+class ShardEngine;
+}
 
 namespace quorate::redis::series {
 

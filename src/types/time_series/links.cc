@@ -38,19 +38,19 @@ bool Links::is_named(std::string_view name) {
 
 // In a cluster, a slot has one lock and one leader.
 bool Links::can_use(std::string_view name) {
-  ShardEngine& engine = command_.engine;
+  ShardEnv& env = command_.env;
   if (is_named(name)) return true;
-  const object::Key key = engine.placement().key(name, command_.db);
-  const coordinator::SlotLockTable& locks = engine.scheduler().lock_table();
+  const object::Key key = env.placement().key(name, command_.db);
+  const coordinator::SlotLockTable& locks = env.scheduler().lock_table();
   const bool shares_slot = key.slot == command_.keys[0].slot;
-  if (engine.placement().is_changing() || locks.kept(key)) return false;
-  if (engine.clustered()) {
+  if (env.placement().is_changing() || locks.kept(key)) return false;
+  if (env.clustered()) {
     using Certainty = coordinator::Admission::Certainty;
-    return shares_slot && engine.store().load_blocking(key) &&
-           engine.shard_cluster()->admission().is_current(key, Certainty::to_read_after_commit);
+    return shares_slot && env.store().load_blocking(key) &&
+           env.shard_cluster()->admission().is_current(key, Certainty::to_read_after_commit);
   }
-  const bool is_free = engine.store().shape().owns(key.slot) && !locks.closed(key);
-  return (shares_slot || engine.shards() == 1 || is_free) && engine.store().load_blocking(key);
+  const bool is_free = env.store().shape().owns(key.slot) && !locks.closed(key);
+  return (shares_slot || env.shards() == 1 || is_free) && env.store().load_blocking(key);
 }
 
 bool Links::require(std::span<const std::string> names) {
@@ -96,12 +96,11 @@ void Links::run_here(CommandContext& context, StepHandler& first) {
   for (size_t i = 0; i < links.steps_.size() && links.require({&links.steps_[i][1], 1}); ++i) {
     const Words step = std::move(links.steps_[i]);
     const std::vector<std::string_view> words(step.begin(), step.end());
-    links.run_step(words, context.reply, context.engine.placement().key(words[1], context.db));
+    links.run_step(words, context.reply, context.env.placement().key(words[1], context.db));
   }
   if (!links.has_given_up_) [[likely]]
     return;
-  if (Speculation* const speculation = context.engine.runner().speculation())
-    speculation->abandon();
+  if (context.speculation != nullptr) context.speculation->abandon();
   context.reply.buffer().truncate(begin);
   context.reply.raw(kLacksLinks);
 }
@@ -120,7 +119,7 @@ void Links::run_one(CommandContext& context) {
 }
 
 void reply_failure(CommandContext& context, const ParseError& error) {
-  const CommandSpec* const spec = context.engine.commands().find(context.args[0]);
+  const CommandSpec* const spec = context.env.commands().find(context.args[0]);
   if (!error.is_wrong_arity || spec == nullptr) return context.reply.error(error.text);
   context.reply.error(wrong_arity_text(*spec));
 }
@@ -141,7 +140,7 @@ std::optional<SeriesRef> existing_series(CommandContext& context) {
 }
 
 void name_event(CommandContext& context, std::string_view event) {
-  context.engine.key_events().set_event(event);
+  context.events.set_event(event);
 }
 
 }  // namespace quorate::redis::series

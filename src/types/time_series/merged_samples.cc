@@ -68,12 +68,12 @@ class MergedSamples::Client final : public LocalClient {
   bool is_selecting_ = false;  // The last reply was that of a SELECT.
 };
 
-MergedSamples::MergedSamples(ShardEngine& engine)
-    : engine_(engine), work_(std::make_shared<Work>()) {
-  engine_.store().subscribe(storage::StoreEvent::merge, *this);
+MergedSamples::MergedSamples(ShardEnv& env, SessionTable& sessions)
+    : env_(env), sessions_(sessions), work_(std::make_shared<Work>()) {
+  env_.store().subscribe(storage::StoreEvent::merge, *this);
 }
 
-MergedSamples::~MergedSamples() { engine_.store().unsubscribe(storage::StoreEvent::merge, *this); }
+MergedSamples::~MergedSamples() { env_.store().unsubscribe(storage::StoreEvent::merge, *this); }
 
 void MergedSamples::will_apply(const object::Change& change) {
   using series::SeriesRef;
@@ -81,27 +81,27 @@ void MergedSamples::will_apply(const object::Change& change) {
   const bool may_have_parts = change.element.empty() && !object::is_simple(change.kind);
   if (!is_part && (!may_have_parts || object::is_flush(change.kind))) [[likely]]
     return;
-  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const coordinator::ShardCluster& cluster = *env_.shard_cluster();
   if (!cluster.view()->self_leads(change.slot)) return;
   const auto chunk = is_part ? series::Chunk::named(change.element.substr(1)) : std::nullopt;
   if (is_part && !chunk) return;
-  const auto key = object::Key::in_slot(change.slot, change.key, change.db, engine_.hash_seed());
+  const auto key = object::Key::in_slot(change.slot, change.key, change.db, env_.hash_seed());
   // The leader also merges its own transactions, and the strict changes that it fetches before a
   // slot is settled. Those are not concurrent with anything.
-  if (change.dot.actor == engine_.store().shape().actor) return;
+  if (change.dot.actor == env_.store().shape().actor) return;
   if (!cluster.settled().settled(change.slot) && !cluster.may_conflict({&key, 1}, {})) return;
-  storage::Entry* const entry = engine_.store().find(key);
+  storage::Entry* const entry = env_.store().find(key);
   std::optional<SeriesRef> source =
-      series::series_at(engine_.scheduler().keys(), {key, entry, storage::is_visible(entry)});
+      series::series_at(env_.scheduler().keys(), {key, entry, storage::is_visible(entry)});
   if (!source || source->root().rules.empty()) return;
   series::TimeRange range = chunk ? chunk->span : series::TimeRange();
   if (change.kind == object::ChangeKind::trim) range.to = series::kTimeMax;
-  work_->add({engine_.databases().shown(change.db), std::string(change.key)}, range);
+  work_->add({env_.databases().shown(change.db), std::string(change.key)}, range);
 }
 
 void MergedSamples::recompute() {
   if (work_->ranges.empty() || std::exchange(work_->has_client, true)) return;
-  engine_.sessions().open_internal(std::make_unique<Client>(engine_.loop(), work_));
+  sessions_.open_internal(std::make_unique<Client>(env_.loop(), work_));
 }
 
 }  // namespace quorate::redis

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/time_series/compaction_policy.h"
@@ -38,7 +38,7 @@ Parsed<Definition> parse_definition(Args options, Root root) {
 
 void ts_create_command(CommandContext& context) {
   const auto given =
-      parse_definition(context.args.subspan(2), default_root(context.engine.settings()));
+      parse_definition(context.args.subspan(2), default_root(context.env.settings()));
   if (!given) return reply_failure(context, given.error());
   const coordinator::KeyRef key = context.open(0);
   if (key.exists) return context.reply.error("ERR TSDB: key already exists");
@@ -62,7 +62,7 @@ void ts_alter_command(CommandContext& context) {
 // Gives a new series the rules of ts-compaction-policy, and adds the steps that create their
 // destinations.
 void add_default_rules(CommandContext& context, Definition& source, Links& links) {
-  const EngineSettings& settings = context.engine.settings();
+  const EngineSettings& settings = context.env.settings();
   const auto rules = parse_compaction_policy(settings.ts_compaction_policy);
   for (const DefaultRule& rule : rules.value_or(std::vector<DefaultRule>())) {
     const std::string aggregator = upper_name_of(rule.aggregator);
@@ -83,7 +83,7 @@ void add_default_rules(CommandContext& context, Definition& source, Links& links
 
 // Returns false if the step must end.
 bool create_for_write(CommandContext& context, SeriesRef& series, Args options, Links& links) {
-  auto given = parse_definition(options, default_root(context.engine.settings()));
+  auto given = parse_definition(options, default_root(context.env.settings()));
   if (!given) {
     reply_failure(context, given.error());
     return false;
@@ -113,7 +113,7 @@ Parsed<uint64_t> add_sample(CommandContext& context, SeriesRef& series, Sample s
                             DuplicatePolicy policy, StaleBuckets& stale, Links& links) {
   const Root& root = series.root();
   if (policy == DuplicatePolicy::unset) policy = root.policy;
-  if (policy == DuplicatePolicy::unset) policy = default_root(context.engine.settings()).policy;
+  if (policy == DuplicatePolicy::unset) policy = default_root(context.env.settings()).policy;
   const std::optional<Sample> newest = series.newest_for_write();
   if (newest && policy == DuplicatePolicy::last && !root.source && sample.time >= newest->time &&
       sample.time - newest->time <= root.ignored_time_ms &&

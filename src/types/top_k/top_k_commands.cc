@@ -81,7 +81,7 @@ bool add_top_items(CommandContext& context, TopKRef& sketch,
   if (refuses_work(context, {increments.size(), probes, written_bytes})) return false;
   context.reply.array(increments.size() + more);
   for (const auto& [item, amount] : increments) {
-    if (const auto expelled = sketch.add(item, amount, context.engine.random())) {
+    if (const auto expelled = sketch.add(item, amount, context.env.random())) {
       context.reply.bulk(*expelled);
     } else {
       context.reply.null();

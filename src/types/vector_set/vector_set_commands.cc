@@ -178,10 +178,10 @@ void vemb_command(CommandContext& context) {
 std::vector<size_t> random_ranks(CommandContext& context, size_t size, int64_t count) {
   std::vector<size_t> ranks;
   if (size == 0) return ranks;
-  for (; count < 0; ++count) ranks.push_back(context.engine.random().below(size));
+  for (; count < 0; ++count) ranks.push_back(context.env.random().below(size));
   boost::unordered_flat_set<size_t> chosen;
   for (size_t last = size - std::min(size, static_cast<size_t>(count)); last < size; ++last) {
-    const size_t rank = context.engine.random().below(last + 1);
+    const size_t rank = context.env.random().below(last + 1);
     ranks.push_back(chosen.contains(rank) ? last : rank);
     chosen.insert(ranks.back());
   }

@@ -7,12 +7,12 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 inline constexpr std::string_view kReady = "ready";
 
 // Returns kReady, or the reason why the node is not ready: loading, load_interrupted, conflict,
 // joining, leaving, returning, impaired or cut_off.
-std::string_view readiness_of(ShardEngine& engine);
+std::string_view readiness_of(ShardEnv& env);
 
 }  // namespace quorate::redis

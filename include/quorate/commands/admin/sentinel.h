@@ -9,12 +9,14 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
+class Subscriptions;
 
 // Returns the master's address for this client if the Sentinels list this node as a replica.
 std::optional<cluster::NodeAddress> master_of_listed_replica(const CommandContext& context);
 
 // Publishes +switch-master if the engine's view has another master than `before`.
-void publish_master_switch(ShardEngine& engine, const cluster::ClusterView& before);
+void publish_master_switch(ShardEnv& env, Subscriptions& subscriptions,
+                           const cluster::ClusterView& before);
 
 }  // namespace quorate::redis

@@ -8,13 +8,17 @@
 #include <string>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
+class RuleChanges;
+class SpanningWrites;
+
 class AutomaticRules {
  public:
-  explicit AutomaticRules(ShardEngine& engine) : engine_(engine) {}
+  AutomaticRules(ShardEnv& env, SpanningWrites& spanning_writes, RuleChanges& rule_changes)
+      : env_(env), spanning_writes_(spanning_writes), rule_changes_(rule_changes) {}
 
   // Adds any missing rules. Call it for each new cluster view, and once a second.
   void check();
@@ -28,7 +32,9 @@ class AutomaticRules {
   bool is_small(const std::string& prefix);
   runtime::Async<void> add(Rules rules, std::string reason);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SpanningWrites& spanning_writes_;
+  RuleChanges& rule_changes_;
   bool has_configured_rules_ = false, has_outgrown_replicas_ = false;
   uint64_t next_attempt_us_ = 0, backoff_us_ = 0;
 };

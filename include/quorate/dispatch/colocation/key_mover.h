@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
@@ -27,7 +27,10 @@ class KeyMover {
     script,  // It is running, and holds the script lock or all slots of a lone node.
   };
 
-  explicit KeyMover(ShardEngine& engine);
+  // See RuleChanges::sync_members().
+  using SyncMembers = std::function<runtime::Async<bool>()>;
+
+  KeyMover(DispatchEnv& env, SyncMembers sync_members);
 
   // Whether the caller may use the key without prepare().
   bool is_usable(const object::Key& key, Caller caller);
@@ -50,7 +53,8 @@ class KeyMover {
   runtime::Async<runtime::Status> move_with_others(Names names);
   runtime::Async<void> move_wanted();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const SyncMembers sync_members_;
   uint64_t change_ = 0;  // `moved_` belongs to this change of the rules.
   std::array<boost::unordered_flat_set<uint64_t>, 2>
       moved_;  // the hashes of recently moved keys, newer and older

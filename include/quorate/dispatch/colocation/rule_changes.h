@@ -11,10 +11,12 @@
 #include <functional>
 #include <memory>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
 
+class KeyMover;
 class MemberSteps;
 
 class RuleChanges {
@@ -25,7 +27,7 @@ class RuleChanges {
   // Blocks new requests for the affected keys, and returns whether those in flight ended in time.
   using Drain = std::function<runtime::Async<bool>()>;
 
-  RuleChanges(ShardEngine& engine, Drain drain);
+  RuleChanges(DispatchEnv& env, KeyMover& key_mover, Sharded<RuleChanges> all, Drain drain);
   ~RuleChanges();
   RuleChanges(const RuleChanges&) = delete;
   RuleChanges& operator=(const RuleChanges&) = delete;
@@ -53,7 +55,8 @@ class RuleChanges {
   bool has_work() const;
   runtime::Async<void> finish_change();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  KeyMover& key_mover_;
   const std::unique_ptr<MemberSteps> steps_;
   bool is_finishing_ = false;
 };

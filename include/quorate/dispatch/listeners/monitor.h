@@ -9,23 +9,24 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/engine/client_state.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
-inline bool is_monitored(ShardEngine& engine) {
-  return engine.subscriptions().names(Topic::requests) != 0;
+inline bool is_monitored(const Subscriptions& subscriptions) {
+  return subscriptions.names(Topic::requests) != 0;
 }
 
-void show_request(ShardEngine& engine, const Request& request, const ClientState& client);
+void show_request(ShardEnv& env, Subscriptions& subscriptions, const Request& request,
+                  const ClientState& client);
 
 // ScriptCalls collects the MONITOR lines of a script until it is certain not to be run again.
 class ScriptCalls {
  public:
-  void add(ShardEngine& engine, const Request& request);
+  void add(ShardEnv& env, const Request& request);
   void clear() { lines_.clear(); }
   // Publishes and forgets the commands, or adds them to the messages that are being held.
-  void show(ShardEngine& engine);
+  void show(Subscriptions& subscriptions);
 
  private:
   std::vector<std::string> lines_;

@@ -17,14 +17,15 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class KeyWaits;
+class ShardEnv;
 
 class PeerKeyWaits {
  public:
   using Done = std::move_only_function<void(bool filled)>;
 
-  // Registers the service for other nodes. REQUIRES: `engine` and `calls` outlive this object.
-  PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls);
+  // Registers the service for other nodes. REQUIRES: `env` and `calls` outlive this object.
+  PeerKeyWaits(ShardEnv& env, KeyWaits& key_waits, cluster::PeerCalls& calls);
 
   // In both calls, `key` belongs to this shard's slots and `node` is its leader.
   void wait(const object::NodeId& node, const object::Key& key, storage::ElementType type,
@@ -42,7 +43,8 @@ class PeerKeyWaits {
   void add_waiter(const object::NodeId& from, const WaitRequest& request, const object::Key& key);
   bool end(uint64_t id, bool filled);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  KeyWaits& key_waits_;
   cluster::PeerCalls& calls_;
   struct Wait {
     object::NodeId node{};

@@ -14,11 +14,13 @@
 #include <string_view>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/object/dot.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
+class Tracking;
 
 struct RedirectTarget {
   uint64_t client = 0;                      // 0 if there is no redirection
@@ -30,7 +32,7 @@ class RedirectTargets {
  public:
   using Names = std::span<const std::string_view>;
 
-  explicit RedirectTargets(ShardEngine& engine) : engine_(engine) {}
+  RedirectTargets(ShardEnv& env, Sharded<Tracking> tracking) : env_(env), tracking_(tracking) {}
 
   // Registers the service for other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
@@ -49,7 +51,8 @@ class RedirectTargets {
   void send_elsewhere(uint64_t source, const RedirectTarget& target, Names names);
   void invalidate_all_later(uint64_t source);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<Tracking> tracking_;
   std::set<uint64_t> unconfirmed_;  // the clients that must resend an invalidation of all keys
 };
 

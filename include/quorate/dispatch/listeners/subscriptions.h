@@ -20,12 +20,13 @@
 #include <vector>
 
 #include "quorate/engine/client_state.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/executor.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // The kinds of subscription. Each kind has its own namespace.
 enum class Topic : uint8_t {
@@ -64,7 +65,7 @@ using HeldMessages = std::vector<runtime::Task>;
 
 class Subscriptions {
  public:
-  explicit Subscriptions(ShardEngine& engine) : engine_(engine) {}
+  Subscriptions(ShardEnv& env, Sharded<Subscriptions> all) : env_(env), all_(all) {}
 
   // REQUIRES for these three: `client` belongs to this shard.
   void add(ClientState& client, Topic topic, std::string_view name);
@@ -122,7 +123,8 @@ class Subscriptions {
   void push(const Subscribers& audience, Topic topic, std::string_view pattern,
             const Message& message);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<Subscriptions> all_;
   std::array<Index, kTopics> index_;
   boost::unordered_flat_map<uint16_t, int64_t> subscribers_by_slot_;
   object::SlotSet slots_;  // those that have subscribers

@@ -28,10 +28,11 @@
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/engine/client_state.h"
 #include "quorate/engine/request.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // A client's options from CLIENT TRACKING ON, and its tracking state.
 struct ClientTracking {
@@ -63,7 +64,8 @@ inline uint64_t invalidations_of(const ClientState& client) {
 
 class Tracking {
  public:
-  explicit Tracking(ShardEngine& engine) : engine_(engine) {}
+  Tracking(ShardEnv& env, Sharded<TrackingFeed> feeds, RedirectTargets& redirect_targets)
+      : env_(env), feeds_(feeds), redirect_targets_(redirect_targets) {}
 
   // Turns tracking on for a client of this shard. `done` is called on this shard once all feeds
   // report their changes to it.
@@ -122,7 +124,9 @@ class Tracking {
   // Returns null if the client has disconnected or has tracking off.
   const ClientState* find(uint64_t client) const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<TrackingFeed> feeds_;
+  RedirectTargets& redirect_targets_;
   std::unordered_map<uint64_t, uint64_t> ids_;  // the IDs of tracking clients, by number
   // The slots whose invalidations this shard gets. It is null without tracking clients.
   std::shared_ptr<object::SlotSet> covered_;

@@ -29,9 +29,12 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/engine/request.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
+
+class Tracking;
 
 // These bits are set in Request::origin of a script whose reads are tracked, and of the commands
 // that it calls. The other bits are the client's ClientTracking::number.
@@ -53,7 +56,7 @@ class TrackingFeed final : private coordinator::KeyListener {
  public:
   using Done = std::move_only_function<void()>;
 
-  explicit TrackingFeed(ShardEngine& engine) : engine_(engine) {}
+  TrackingFeed(ShardEnv& env, Sharded<Tracking> tracking) : env_(env), tracking_(tracking) {}
 
   // Registers the service for other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
@@ -113,9 +116,10 @@ class TrackingFeed final : private coordinator::KeyListener {
   uint64_t renew_subscription(const object::NodeId& id, const object::SlotSet& slots);
   // Passes the keys to the shards of this process that have tracking clients.
   void send_to_shards(const Shared& keys);
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<Tracking> tracking_;
   std::vector<bool> shards_;    // whether each shard of the process has tracking clients
   object::SlotSet slots_;       // the slots of the names that those clients track
   object::SlotSet read_slots_;  // the slots in which scripts' reads were reported

@@ -17,7 +17,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
+class TurnEffects;
 
 // Identifies the receipt (the recorded reply) of one request of a forwarded batch.
 struct RequestReceipt {
@@ -25,7 +26,7 @@ struct RequestReceipt {
   uint64_t index = 0;
 
   // Whether the request may still take effect on this shard.
-  bool may_run(ShardEngine& engine) const;
+  bool may_run(ShardEnv& env) const;
 };
 
 struct DecisionEffects {
@@ -37,7 +38,7 @@ struct DecisionEffects {
   std::string encode() const;
   // Adds encoded effects to the slot's current turn. Returns false, and adds nothing, if the
   // transaction must abort. REQUIRES: this node is the leader of the slot.
-  static bool attach(ShardEngine& engine, uint16_t slot, std::string_view encoded);
+  static bool attach(ShardEnv& env, TurnEffects& effects, uint16_t slot, std::string_view encoded);
 };
 
 }  // namespace quorate::redis

@@ -14,6 +14,7 @@
 
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/dispatch/messages/message.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 
@@ -21,7 +22,9 @@ namespace quorate::redis {
 
 class Broadcast;
 class InterestGrantor;
-class ShardEngine;
+class ShardEnv;
+class Subscriptions;
+class Tracking;
 
 class Outbox {
  public:
@@ -32,13 +35,13 @@ class Outbox {
   static constexpr std::string_view kTooFewCopies =
       "UNCERTAIN the message did not reach its quorum and may be delivered";
 
-  explicit Outbox(ShardEngine& engine);
+  Outbox(ShardEnv& env, Sharded<Outbox> all);
   ~Outbox();
   Outbox(const Outbox&) = delete;
   Outbox& operator=(const Outbox&) = delete;
 
-  // REQUIRES: the engine has a ShardCluster.
-  void serve_peers();
+  // REQUIRES: the shard has a ShardCluster.
+  void serve_peers(Subscriptions& subscriptions, Sharded<Tracking> tracking);
   void follow_view();
 
   // Returns how many nodes must have a message before its publisher gets the reply: W, but at most
@@ -87,7 +90,8 @@ class Outbox {
   Bundle& open_bundle();
   void send(Bundle bundle);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<Outbox> all_;
   std::unique_ptr<Broadcast> broadcast_;       // null except on shard 0
   std::unique_ptr<InterestGrantor> interest_;  // null except on shard 0
   std::set<object::NodeId> behind_;

@@ -26,13 +26,18 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class Outbox;
+class ShardEnv;
+class Subscriptions;
 
 class TurnEffects final : public coordinator::TermObserver {
  public:
   using Forward = std::function<void(const PubsubMessage&)>;
-  TurnEffects(ShardEngine& engine, Forward to_regions)
-      : engine_(engine), to_regions_(std::move(to_regions)) {}
+  TurnEffects(ShardEnv& env, Subscriptions& subscriptions, Outbox& outbox, Forward to_regions)
+      : env_(env),
+        subscriptions_(subscriptions),
+        outbox_(outbox),
+        to_regions_(std::move(to_regions)) {}
 
   // Publishes the event of a key in the slot.
   void publish(const PubsubMessage& message, uint16_t slot);
@@ -106,7 +111,9 @@ class TurnEffects final : public coordinator::TermObserver {
   void end(const Term& term);
   uint64_t first_pending_turn() const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  Subscriptions& subscriptions_;
+  Outbox& outbox_;
   const Forward to_regions_;
   const Request* request_ = nullptr;
   std::string* captured_ = nullptr;

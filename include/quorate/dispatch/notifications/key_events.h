@@ -20,11 +20,14 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
+class Subscriptions;
+class TurnEffects;
 
 class KeyEvents final : private coordinator::KeyListener {
  public:
-  explicit KeyEvents(ShardEngine& engine) : engine_(engine) {}
+  KeyEvents(ShardEnv& env, Subscriptions& subscriptions, TurnEffects& effects)
+      : env_(env), subscriptions_(subscriptions), effects_(effects) {}
 
   // Sets the enabled event classes from the value of the directive.
   void apply(const std::string& classes);
@@ -86,7 +89,9 @@ class KeyEvents final : private coordinator::KeyListener {
     return classes_.find(event_class) != std::string::npos;
   }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  Subscriptions& subscriptions_;
+  TurnEffects& effects_;
   std::string classes_;  // one letter for each enabled class, with "A" expanded
   bool observes_commands_ = false, names_fields_ = false;
   std::vector<Changed> changed_;

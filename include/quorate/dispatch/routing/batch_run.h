@@ -49,7 +49,7 @@ class Receipts;
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 inline coordinator::Access access_of(const Request& request) {
   return request.spec->may_write() ? coordinator::Access::change : coordinator::Access::read;
@@ -69,14 +69,14 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // The number of the batch in a run that has only one.
   static constexpr Batch kSoleBatch = 0;
 
-  explicit BatchRun(ShardEngine& engine) : engine_(engine), batches_(1) {}
-  explicit BatchRun(ShardHandle shard) : BatchRun(*shard.engine_) {}
+  explicit BatchRun(DispatchEnv& env) : env_(env), batches_(1) {}
+  explicit BatchRun(ShardHandle<DispatchEnv> shard) : BatchRun(*shard.env_) {}
   ~BatchRun();
   BatchRun(const BatchRun&) = delete;
   BatchRun& operator=(const BatchRun&) = delete;
 
   // Only the run's own shard may call this.
-  ShardEngine& engine() { return engine_; }
+  DispatchEnv& env() { return env_; }
   void reserve(size_t requests, size_t bytes) {
     requests_.reserve(requests, bytes);
     states_.reserve(requests);
@@ -142,7 +142,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // `ended` is called once, and reads the batch's replies. It must not own the run. The run stays
   // alive until `ended` has returned.
   void on_ended(Batch batch, runtime::Task ended) { batches_[batch].ended = std::move(ended); }
-  // REQUIRES: all keys are of the engine's shard, and every batch with requests has had on_ended().
+  // REQUIRES: all keys are of this shard, and every batch with requests has had on_ended().
   void start();
   // Runs all requests, in order, before it returns, and calls `ended` on `receiver` after the
   // commit. `ended` may own the run. REQUIRES: the caller has locked the keys.
@@ -265,7 +265,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void post_end(Batch batch);
   void end_batch(Batch batch);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   RequestCopies requests_;
   bool sealed_ = false;
   OutputBuffer replies_;
@@ -284,7 +284,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   std::shared_ptr<size_t> peer_reply_bytes_;  // the shard's total of unsent replies to peers
   size_t counted_bytes_ = 0;                  // this run's share of that total
   size_t sent_bytes_ = 0;                  // bytes of replies_ that were sent and no longer count
-  runtime::Executor* receiver_ = nullptr;  // null: the engine's loop
+  runtime::Executor* receiver_ = nullptr;  // null: the shard's loop
 };
 
 }  // namespace quorate::redis

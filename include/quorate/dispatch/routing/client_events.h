@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
@@ -13,7 +13,6 @@ std::string sender_text(const ClientState* client);
 
 // Logs the time of a FLUSHALL or FLUSHDB, so that an operator knows to which second a backup must
 // be restored. `db` is the selected database's number on disk. `client` is null in a script.
-void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
-               const ClientState* client);
+void log_flush(ShardEnv& env, const CommandSpec& spec, uint16_t db, const ClientState* client);
 
 }  // namespace quorate::redis

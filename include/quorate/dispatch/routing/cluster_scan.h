@@ -19,9 +19,9 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/scan_pass.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
@@ -35,10 +35,10 @@ class ClusterScan {
  public:
   static constexpr unsigned kRunsMax = 512;  // large, so that a small key space fits into one page
 
-  // REQUIRES: the engine is clustered.
-  static void start(ShardEngine& engine, const Request& request, Finish finish);
+  // REQUIRES: the shard is clustered.
+  static void start(DispatchEnv& env, const Request& request, Finish finish);
 
-  ClusterScan(ShardEngine& engine, const Request& request, Finish finish);
+  ClusterScan(DispatchEnv& env, const Request& request, Finish finish);
   runtime::Async<void> run();
 
  private:
@@ -53,9 +53,9 @@ class ClusterScan {
   runtime::Result<Next> on_refusal(const runtime::Error& why);
   Next add_page(const ScanPage& page);
   void write_page(ReplyWriter& reply) const;
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   RequestCopies request_;
   Finish finish_;
   ScanPass pass_;

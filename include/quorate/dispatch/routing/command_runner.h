@@ -15,13 +15,14 @@
 
 #include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/engine/command_context.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/request.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
+class CommandTimes;
 class Speculation;
 
 class CommandRunner {
@@ -38,8 +39,9 @@ class CommandRunner {
     virtual void discard_events() = 0;
   };
 
-  // REQUIRES: the engine's CommandTimes, KeyWaits, Subscriptions and tracking feed exist.
-  CommandRunner(ShardEngine& engine, Notifier& notifier);
+  // `events` is only passed on to the commands. REQUIRES: the shard's KeyWaits and Subscriptions
+  // exist.
+  CommandRunner(DispatchEnv& env, CommandTimes& times, KeyEvents& events, Notifier& notifier);
 
   // Sets whether commands run through Notifier::run_observed().
   void set_observed(bool on) { observed_ = on; }
@@ -85,11 +87,12 @@ class CommandRunner {
                    std::string_view text);
   void notify_listeners(const Request& request);
 
-  // Every command uses these, so they are not looked up through the engine each time.
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  // Every command uses these, so they are not looked up each time.
   storage::ShardStore& store_;
   coordinator::KeySpace& keys_;
   CommandTimes& times_;
+  KeyEvents& events_;
   KeyWaits& key_waits_;
   Subscriptions& subscriptions_;
   Notifier& notifier_;

@@ -9,7 +9,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // The journal positions before the first of several requests that commit together.
 struct CommitStart {
@@ -17,7 +17,7 @@ struct CommitStart {
   uint64_t begin = 0;     // The journal ended here.
 
   // REQUIRES: the shard has a ShardCluster.
-  static CommitStart now(ShardEngine& engine);
+  static CommitStart now(ShardEnv& env);
 };
 
 // What one reply depends on.
@@ -32,7 +32,7 @@ struct CommitOutcome {
   bool are_reads_uncertain = false;   // A write since CommitStart::resolved has.
 
   // Notes the writes that have timed out in these replica sets, up to the journal position `end`.
-  void note_timeouts(ShardEngine& engine, const CommitStart& start, uint64_t end,
+  void note_timeouts(ShardEnv& env, const CommitStart& start, uint64_t end,
                      coordinator::ReplicaSets sets);
   bool is_certain() const { return !are_writes_uncertain && !are_reads_uncertain; }
   // Returns the reply that the client gets.

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "quorate/dispatch/messages/turn_effects.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
@@ -15,17 +15,17 @@ namespace quorate::redis {
 // majority, because a request may then span groups. It is also all sets if this turn of the event
 // loop has messages or keyspace events, which wait for the whole turn and which the client's next
 // write must not overtake.
-inline coordinator::ReplicaSets awaited_replica_sets(ShardEngine& engine, uint16_t first_slot) {
-  const coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  if (!cluster.view()->may_discard_writes() || engine.effects().has_unopened()) {
+inline coordinator::ReplicaSets awaited_replica_sets(DispatchEnv& env, uint16_t first_slot) {
+  const coordinator::ShardCluster& cluster = *env.shard_cluster();
+  if (!cluster.view()->may_discard_writes() || env.effects().has_unopened()) {
     return coordinator::kAllReplicaSets;
   }
   return cluster.replicator().write_quorum().set_of_slot(first_slot);
 }
 
 // Whether a request that has just run may have seen a write that has not committed.
-inline bool may_read_uncommitted(ShardEngine& engine, const Request& request) {
-  const coordinator::Admission& admission = engine.shard_cluster()->admission();
+inline bool may_read_uncommitted(ShardEnv& env, const Request& request) {
+  const coordinator::Admission& admission = env.shard_cluster()->admission();
   const auto is_uncommitted = [&](const object::Key& key) {
     return admission.shows_uncommitted(key);
   };

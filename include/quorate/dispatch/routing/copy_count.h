@@ -7,12 +7,12 @@
 
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
 // `done` runs in a task of its own, and gets nothing if that node does not respond.
-void count_copies_at(ShardEngine& origin, const Destination& at,
+void count_copies_at(ShardEnv& origin, const Destination& at,
                      const coordinator::CopyWaits::CountRequest& request,
                      std::function<void(std::optional<unsigned> copies)> done);
 

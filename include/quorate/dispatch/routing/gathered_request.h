@@ -10,7 +10,7 @@
 // node that may have received it; the reply is then -UNCERTAIN. A write is not atomic: other
 // clients may see it done for some slots and not yet for others.
 //
-// Thread: the connection's shard. The engine must outlive the object.
+// Thread: the connection's shard. The ShardEnv must outlive the object.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +23,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
@@ -38,12 +38,12 @@ class GatheredRequest {
   using Done =
       std::move_only_function<void(const runtime::Status& status, const GatheredReply& reply)>;
 
-  // REQUIRES: the engine is clustered, and GatheredReply supports the command's
+  // REQUIRES: the shard is clustered, and GatheredReply supports the command's
   // CommandSpec::gather.
-  static void start(ShardEngine& engine, const Request& request, Missing missing, Done done,
+  static void start(DispatchEnv& env, const Request& request, Missing missing, Done done,
                     const object::SlotSet& slots = object::SlotSet::all());
 
-  GatheredRequest(ShardEngine& engine, const Request& request, Missing missing, Done done,
+  GatheredRequest(DispatchEnv& env, const Request& request, Missing missing, Done done,
                   const object::SlotSet& slots);
   runtime::Async<void> run();
 
@@ -64,9 +64,9 @@ class GatheredRequest {
   // The total timeout leaves time for one node to time out and for another to be tried, unless
   // missing slots are left out.
   uint64_t timeout_us() const { return part_timeout_us() * (missing_ == Missing::fail ? 2 : 1); }
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   RequestCopies request_;
   const Missing missing_;
   Done done_;
@@ -88,17 +88,17 @@ inline bool is_gathered(const CommandSpec& spec) {
 // Whether the request is a read that covers only the keys of this node. That is so with
 // `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every master. If
 // one node leads all slots, the others appear as its replicas, and so report all keys.
-inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
-  return engine.settings().redirects && !engine.cluster().view().has_one_leader() &&
-         request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&
+inline bool is_about_own_keys(const ShardEnv& env, const Request& request) {
+  return env.settings().redirects && !env.cluster().view().has_one_leader() && request.db == 0 &&
+         !request.spec->may_write() && !request.by_internal_client &&
          request.spec->code != CommandCode::clusterscan;
 }
 // Makes members drop their search indexes, as a flush of database 0 requires.
 enum class IndexDrop : uint8_t { all_members, members_without_slots };
-runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where);
+runtime::Async<void> drop_search_indexes(DispatchEnv& env, IndexDrop where);
 // Runs the request on all nodes and replies with the merged result. `client` is null in a
 // script. REQUIRES: is_gathered().
-void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
+void reply_from_cluster(DispatchEnv& env, const Request& request, const ClientState* client,
                         Finish finish);
 
 }  // namespace quorate::redis

@@ -20,7 +20,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 struct Transaction {
   explicit Transaction(uint16_t selected) : db(selected) {}
@@ -31,7 +31,7 @@ struct Transaction {
 };
 
 // Returns the on-disk number of the database that a SELECT names, or nothing if it is invalid.
-std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,
+std::optional<uint16_t> selected_database(const ShardEnv& env, const ClientState& client,
                                           std::string_view index);
 
 // Whether a command is about all keys, the server or its clients. In a transaction it runs on the
@@ -61,7 +61,7 @@ inline bool needs_commit_record(const Request& request) {
 class ExecRequest {
  public:
   // The object views the client's queued commands and watched keys. `exec` is the client's EXEC.
-  ExecRequest(ClientState& client, const Request& exec, const ShardEngine& engine);
+  ExecRequest(ClientState& client, const Request& exec, const ShardEnv& env);
 
   const Request& request() const { return request_; }
   bool is_about_all() const { return about_all_; }
@@ -99,7 +99,7 @@ struct ExecPlan {
 
   // Returns false if the arguments are malformed, name a command that is not allowed in a
   // transaction, or do not list its keys first. Call it only once.
-  bool parse(const Request& exec, const ShardEngine& engine);
+  bool parse(const Request& exec, const ShardEnv& env);
 };
 
 }  // namespace quorate::redis

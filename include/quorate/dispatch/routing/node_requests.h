@@ -21,13 +21,14 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
+class ShardEnv;
 
 inline constexpr uint64_t kNodeResponseTimeoutUs = 1'000'000;
 
 // Whether a command such as CLIENT PAUSE, which Redis applies to one server, also applies to other
 // nodes. Clients of a Redis Cluster send such a command to each node themselves.
-bool acts_as_one_server(const ShardEngine& engine);
+bool acts_as_one_server(const ShardEnv& env);
 
 struct NodeResponse {
   object::NodeId node;
@@ -41,20 +42,19 @@ using NodeCalls = runtime::Join<NodeResponse>;
 
 // Sends a request to all other nodes at once. The Join ends when each has responded or failed. A
 // node that the view shows as down is not waited for and is left out.
-NodeCalls call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
+NodeCalls call_other_nodes(ShardEnv& env, cluster::PeerService service, std::string_view body,
                            uint64_t timeout_us);
 // Like call_other_nodes(), for a client's request.
-NodeCalls run_on_other_nodes(ShardEngine& engine, const Request& request,
+NodeCalls run_on_other_nodes(ShardEnv& env, const Request& request,
                              uint64_t timeout_us = kNodeResponseTimeoutUs);
 // Like call_other_nodes(), for a command that is sent as PeerService::admin_command. The replies
 // are in RESP2.
-NodeCalls run_admin_command(ShardEngine& engine, Args args,
-                            uint64_t timeout_us = kNodeResponseTimeoutUs);
+NodeCalls run_admin_command(ShardEnv& env, Args args, uint64_t timeout_us = kNodeResponseTimeoutUs);
 // Describes the first response that is missing or is an error reply, as in "node 10.0.0.2:6379 does
 // not respond".
-std::optional<std::string> first_failure(const ShardEngine& engine, const NodeResponses& responses);
+std::optional<std::string> first_failure(const ShardEnv& env, const NodeResponses& responses);
 
 // Serves the requests of other nodes.
-void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_node_requests(DispatchEnv& env, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -32,7 +32,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 class TurnBatches;
 
 inline constexpr uint8_t kBatchEndingMask = 0x0f;
@@ -50,7 +50,7 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 class PeerRequests {
  public:
   // Each request becomes a batch in a run of `batches`. REQUIRES: both outlive it.
-  PeerRequests(ShardEngine& engine, TurnBatches& batches) : engine_(engine), batches_(batches) {}
+  PeerRequests(DispatchEnv& env, TurnBatches& batches) : env_(env), batches_(batches) {}
 
   // REQUIRES: this object lives as long as requests arrive.
   void serve(cluster::PeerCalls& calls);
@@ -65,7 +65,7 @@ class PeerRequests {
                  const coordinator::ReceiptId& receipt);
   void respond(const std::shared_ptr<Call>& call, size_t index);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   TurnBatches& batches_;
   std::vector<std::shared_ptr<Call>> responding_;  // These have responses that are not sent yet.
   std::vector<std::string_view> args_;             // scratch

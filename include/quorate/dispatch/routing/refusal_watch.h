@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
@@ -14,7 +14,7 @@ class RefusalWatch {
  public:
   static constexpr size_t kCodes = 4;
 
-  void each_second(ShardEngine& engine);
+  void each_second(ShardEnv& env);
 
  private:
   struct Episode {

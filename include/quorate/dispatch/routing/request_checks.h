@@ -11,19 +11,20 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class AccessControl;
+class ShardEnv;
 
 // Whether this is a line of an HTTP request. The sender may be a browser that a web page uses to
 // reach the server (cross protocol scripting), so the body that follows must not run.
 bool is_http(Args args);
 
 // Returns true if the request may run. Otherwise it writes the error to `reply`.
-bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
-                   ReplyWriter& reply);
+bool check_request(const Request& request, const ClientState& client, ShardEnv& env,
+                   AccessControl& access, ReplyWriter& reply);
 
 // Returns the error for a request that would write a key which another region owns, or else an
 // empty string.
-std::string owner_refusal(const Request& request, const ShardEngine& engine);
+std::string owner_refusal(const Request& request, const ShardEnv& env);
 
 // The error for a command, such as a load or SWAPDB, that would make linked regions diverge.
 inline constexpr std::string_view kNotWhileLinked =
@@ -31,7 +32,7 @@ inline constexpr std::string_view kNotWhileLinked =
     "and run DYN.REGIONS FORGET for each of them first";
 
 // Reads this shard's keys of the request into memory, and blocks the thread meanwhile.
-runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request);
+runtime::Status load_keys_blocking(ShardEnv& env, const Request& request);
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
 }
@@ -58,6 +59,6 @@ bool is_independent_of_data(std::string_view reply);
 
 // Whether the request moves or copies a value that is so large that it must be done in pieces.
 // REQUIRES: its keys are in memory and unlocked on this shard.
-bool transfers_large_value(ShardEngine& engine, const Request& request);
+bool transfers_large_value(ShardEnv& env, const Request& request);
 
 }  // namespace quorate::redis

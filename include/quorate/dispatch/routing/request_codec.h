@@ -21,7 +21,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 size_t request_bytes_max(const Request& request);
 // Writes everything that precedes the arguments.
@@ -31,16 +31,16 @@ void encode_request(const Request& request, std::string& out);
 // Decodes a request, without computing its keys. `args` receives its arguments, which point into
 // the input. Returns nothing if it is malformed, or names a command or database that this node
 // lacks.
-std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
+std::optional<Request> decode_request(object::ByteReader& in, ShardEnv& env,
                                       std::vector<std::string_view>& args);
 
 // Returns the key that routes a script without declared keys. It views `args`.
-object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db);
+object::Key key_of_keyless_script(const ShardEnv& env, Args args, uint16_t db);
 
 using DecodedKeys = boost::container::small_vector<object::Key, 1>;
 // Like decode_request(), but also computes the keys into `keys`. It also returns nothing if the
 // command uses no data, or has no key and is not a script.
-std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
+std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEnv& env,
                                             std::vector<std::string_view>& args, DecodedKeys& keys);
 
 }  // namespace quorate::redis

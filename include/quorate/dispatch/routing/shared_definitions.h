@@ -20,8 +20,7 @@ namespace quorate::redis {
 
 // Calls `changed` when a majority has the change on disk, and it is in effect on all reachable
 // nodes. `change` runs again if another node's change has come first.
-void commit_texts(ShardEngine& engine, cluster::TextKind kind, TextChange change,
-                  TextsChanged changed);
+void commit_texts(ShardEnv& env, cluster::TextKind kind, TextChange change, TextsChanged changed);
 // Like the above, for a command: it then sends the client `reply` or the error.
 void commit_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
                   std::string reply);
@@ -30,8 +29,8 @@ std::string error_reply_of(const runtime::Error& failure);
 // Whether enough members respond to change or to fetch the definitions.
 bool has_definition_quorum(const cluster::ClusterView& view);
 // Reads the definitions from a majority and stores the newest. Returns false without a majority.
-runtime::Async<bool> fetch_definitions(ShardEngine& engine);
+runtime::Async<bool> fetch_definitions(ShardEnv& env);
 
-void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_shared_definitions(ShardEnv& env, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

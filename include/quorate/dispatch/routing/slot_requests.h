@@ -31,7 +31,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
+class ShardEnv;
 
 inline constexpr std::string_view kSplit = "-SPLIT ";
 inline constexpr size_t kPartBytesMax = size_t{8} << 20;
@@ -61,25 +62,25 @@ struct SlotRequest {
 
 std::string encode_slot_request(const object::SlotSet& slots, const Request& request);
 // Returns null if the request is malformed. The result views `body`.
-std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine);
+std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEnv& env);
 
 // Waits until the distributed transactions that are now prepared in these slots are applied or
 // aborted, because their clients may already have a reply. Returns false after the timeout. Those
 // transactions need no further lock, so a caller that holds locks cannot deadlock.
-runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
+runtime::Async<bool> await_intents(ShardEnv& env, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 
 // Runs the request for these slots on every shard of this node, even if other nodes lead them.
 // `done` gets the part once this shard's changes so far have committed.
-void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
+void run_for_slots(DispatchEnv& env, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done);
 
 // Runs the request for these slots on `node`, or here if that is empty, provided that it leads them
 // and has caught up. Only a failure may be reported before this returns.
-void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
+void request_for_slots(DispatchEnv& env, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done);
 
-void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_slot_requests(DispatchEnv& env, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -14,7 +14,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 inline bool is_sort(const CommandSpec& spec) {
   return spec.code == CommandCode::sort || spec.code == CommandCode::sort_ro;
@@ -24,7 +24,7 @@ class SortScript {
  public:
   // The object converts to true if the request needs the script. A request with invalid options
   // does not, so that the handler of SORT reports the error.
-  SortScript(const Request& sort, const ShardEngine& engine);
+  SortScript(const Request& sort, const ShardEnv& env);
   explicit operator bool() const { return !args_.empty(); }
 
   // The EVAL request. It views this object and the arguments of `sort`. REQUIRES: the object

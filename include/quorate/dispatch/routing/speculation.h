@@ -19,13 +19,13 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 class Speculation {
  public:
   // REQUIRES: no other speculation is under way, no transaction is preparing its commands, and
   // end() follows.
-  Speculation(ShardEngine& engine, const Request& request);
+  Speculation(DispatchEnv& env, const Request& request);
   Speculation(const Speculation&) = delete;
   Speculation& operator=(const Speculation&) = delete;
 
@@ -45,7 +45,7 @@ class Speculation {
   void undo();
   void keep();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const uint64_t journal_position_;
   const KeyLookups lookups_before_;
   boost::container::small_vector<const CommandSpec*, 32> counted_calls_;

@@ -20,7 +20,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // Routes each key of a request separately. The request is then not atomic.
 using RunPerKey =
@@ -47,14 +47,13 @@ class SplitRequest {
   // Whether the request must be split and lose its atomicity. That is so if its connection has
   // lower quorums than the cluster, if it is a read that needs a quorum read, or if a key has
   // stand-ins (the fallback nodes of a sloppy quorum).
-  static bool must_run_per_key(ShardEngine& engine, const Request& request);
+  static bool must_run_per_key(ShardEnv& env, const Request& request);
   // Whether a later attempt may succeed after this error. That includes -NOQUORUM for keys with a
   // sloppy quorum, which get fallback nodes as soon as the failure of their replicas is detected.
-  static bool may_retry(ShardEngine& engine, const Request& request, ErrorCode code);
+  static bool may_retry(ShardEnv& env, const Request& request, ErrorCode code);
   // `reply_sink` gets the combined reply. REQUIRES: divides(request), and the request's arguments
   // and keys stay valid until the last part() has been used.
-  SplitRequest(const ShardEngine& engine, const Request& request,
-               std::shared_ptr<ReplySink> reply_sink);
+  SplitRequest(const ShardEnv& env, const Request& request, std::shared_ptr<ReplySink> reply_sink);
 
   size_t size() const { return request_.keys.size(); }
   // The request for the i-th key. It is valid until the next call.

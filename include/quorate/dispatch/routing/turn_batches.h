@@ -15,12 +15,12 @@
 namespace quorate::redis {
 
 class BatchRun;
-class ShardEngine;
+class DispatchEnv;
 
 class TurnBatches {
  public:
   // Returns the run to which the caller adds a batch of that node.
-  const std::shared_ptr<BatchRun>& open(ShardEngine& engine, const object::NodeId& peer);
+  const std::shared_ptr<BatchRun>& open(DispatchEnv& env, const object::NodeId& peer);
   // Starts all runs, in the order in which they were opened. REQUIRES: all requests are added.
   void start();
 

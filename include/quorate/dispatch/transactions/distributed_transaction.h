@@ -15,7 +15,7 @@
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/split_request.h"
 #include "quorate/dispatch/transactions/transaction_driver.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/async.h"
 
@@ -25,18 +25,18 @@ class DistributedTransaction {
  public:
   // Starts the transaction. `sink` gets the reply once the changes have committed. `any_keys` is
   // for a MULTI/EXEC that may use keys that it does not name.
-  static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
+  static void start(DispatchEnv& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                     bool any_keys = false);
   // Like start(), in a cluster, for MSET, DEL and the other commands that SplitRequest divides.
   // Such a command changes nothing if it fails for one of its keys. It is handed to `run_per_key`
   // if its keys cannot be locked and SplitRequest::must_run_per_key().
-  static void start_divisible(ShardEngine& origin, const Request& request,
+  static void start_divisible(DispatchEnv& origin, const Request& request,
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
   // Whether the read may lock its keys to be atomic. In a cluster, locks need a write quorum.
   // Without one the caller reads key by key, which is safe because those keys cannot change either.
-  static bool can_lock_for_read(ShardEngine& origin, const Request& request);
+  static bool can_lock_for_read(DispatchEnv& origin, const Request& request);
 
-  DistributedTransaction(ShardEngine& origin, Request request, std::shared_ptr<ReplySink> sink,
+  DistributedTransaction(DispatchEnv& origin, Request request, std::shared_ptr<ReplySink> sink,
                          bool any_keys, RunPerKey run_per_key);
   runtime::Async<void> run();
 
@@ -52,7 +52,7 @@ class DistributedTransaction {
   bool follow_swapdb();
   Attempt reply(std::string_view text);
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   const std::shared_ptr<ReplySink> sink_;
   bool any_keys_;                // It is also set when a command turns out to need linked keys.
   const RunPerKey run_per_key_;  // null unless it began with start_divisible()

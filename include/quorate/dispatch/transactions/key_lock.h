@@ -12,7 +12,7 @@
 #include <string>
 
 #include "quorate/dispatch/transactions/transaction_driver.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -26,7 +26,7 @@ class KeyLock {
   using Reply = runtime::Async<std::string>;
 
   // The lock is on the request's only key, and commands run with the request's options.
-  KeyLock(ShardEngine& origin, const Request& request, Crash crash);
+  KeyLock(DispatchEnv& origin, const Request& request, Crash crash);
   KeyLock(const KeyLock&) = delete;
   KeyLock& operator=(const KeyLock&) = delete;
 
@@ -51,7 +51,7 @@ class KeyLock {
  private:
   Request request_of(Args args) const;
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   const std::string name_;
   object::Key key_;  // views name_
   Request options_;
@@ -61,6 +61,6 @@ class KeyLock {
 };
 
 // The size of the pieces in which values are restored and dumped.
-size_t piece_bytes(ShardEngine& engine);
+size_t piece_bytes(ShardEnv& env);
 
 }  // namespace quorate::redis

@@ -8,17 +8,17 @@
 #include <string>
 
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
 // Whether the command is one of these four, and all members have a data format in which they can
 // list a transaction's keys.
-bool can_read_keyspace(const ShardEngine& origin, const CommandSpec& spec);
+bool can_read_keyspace(const ShardEnv& origin, const CommandSpec& spec);
 // Returns the client's reply. REQUIRES: can_read_keyspace(), and no command of the transaction is
 // in flight.
-runtime::Async<std::string> read_keyspace(ShardEngine& origin, TransactionCoordinator& transaction,
+runtime::Async<std::string> read_keyspace(DispatchEnv& origin, TransactionCoordinator& transaction,
                                           const Request& request);
 
 }  // namespace quorate::redis

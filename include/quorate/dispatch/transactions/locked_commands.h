@@ -19,8 +19,8 @@
 #include "quorate/dispatch/transactions/pending_replies.h"
 #include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/database_move.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -30,7 +30,7 @@ struct LinkStep;
 class LockedCommands {
  public:
   // With `any_keys` the commands may use keys that they do not name.
-  LockedCommands(ShardEngine& origin, TransactionDriver& driver, bool any_keys)
+  LockedCommands(DispatchEnv& origin, TransactionDriver& driver, bool any_keys)
       : origin_(origin), driver_(driver), any_keys_(any_keys) {}
 
   // Returns the reply. REQUIRES: it is called once, and the request stays valid until it ends.
@@ -55,7 +55,7 @@ class LockedCommands {
   runtime::Async<void> fetch(const Request& command, RemoteKeys& remote_keys);
   Reply run_follow_ups(const Request& command, const RemoteKeys& remote_keys, std::string reply);
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   TransactionDriver& driver_;
   const std::shared_ptr<TransactionCoordinator>& transaction_ = driver_.two_phase();
   const bool any_keys_;

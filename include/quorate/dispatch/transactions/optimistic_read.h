@@ -19,10 +19,10 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 // REQUIRES: the command does not write, and SplitRequest::divides(request).
-void start_optimistic_read(ShardEngine& origin, const Request& request,
+void start_optimistic_read(DispatchEnv& origin, const Request& request,
                            std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
 
 }  // namespace quorate::redis

@@ -20,7 +20,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class DispatchEnv;
 
 using PrefixReplies = runtime::Async<std::vector<std::string>>;
 
@@ -33,11 +33,11 @@ bool needs_own_routing(const Request& request, std::string_view reply);
 
 // Runs reads: one round of requests reads the keys with their versions, and a second validates the
 // versions. REQUIRES: may_join_read_prefix() for each request, and cluster::kTransactionFormat.
-PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests);
+PrefixReplies read_prefix(DispatchEnv& origin, std::span<const Request> requests);
 // Runs the requests up to the first locked key in one transaction, which other clients may share
 // (shared_transactions.h). `budget` limits the replies, and may be null. REQUIRES:
 // may_join_prefix() for each request.
-PrefixReplies commit_prefix(ShardEngine& origin, std::span<const Request> requests,
+PrefixReplies commit_prefix(DispatchEnv& origin, std::span<const Request> requests,
                             std::shared_ptr<ReplyBudget> budget);
 
 }  // namespace quorate::redis

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -39,7 +39,7 @@ class PreparedKeys {
   // Fetches the keys of the participant's changes, except for the first `listed` changes, and
   // returns how many are listed now. It returns nothing if the participant has lost the
   // transaction, or does not respond.
-  runtime::Async<std::optional<uint64_t>> fetch(ShardEngine& origin, Destination participant,
+  runtime::Async<std::optional<uint64_t>> fetch(DispatchEnv& origin, Destination participant,
                                                 uint64_t transaction_id, uint64_t listed);
   const ByName& of(uint16_t db) { return by_database_[db]; }
   // Forgets the keys, but not the flushes.
@@ -62,7 +62,7 @@ class PreparedView {
   using SlotAndName = std::pair<uint16_t, std::string>;
 
   // If the transaction has no branch on the shard, the view shows the committed keys.
-  PreparedView(ShardEngine& engine, uint64_t transaction_id, uint16_t db);
+  PreparedView(DispatchEnv& env, uint64_t transaction_id, uint16_t db);
 
   const std::set<SlotAndName>& changed_keys() const { return changed_; }
   // Calls `read`, during which the key has the value that the transaction sees. It does not call it
@@ -76,6 +76,6 @@ class PreparedView {
 };
 
 // Returns a participant's response to the request.
-std::string list_prepared_keys(ShardEngine& engine, std::string_view request);
+std::string list_prepared_keys(DispatchEnv& env, std::string_view request);
 
 }  // namespace quorate::redis

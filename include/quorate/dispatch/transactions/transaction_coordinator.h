@@ -39,8 +39,8 @@
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -66,7 +66,7 @@ class TransactionCoordinator {
 
   // `script_lock` is for a script that may use other keys than `keys`. The transaction then takes
   // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
-  TransactionCoordinator(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock);
+  TransactionCoordinator(DispatchEnv& origin, std::span<const object::Key> keys, bool script_lock);
 
   // Whether all keys are in one group and shard, and have one leader.
   bool has_one_participant();
@@ -191,7 +191,7 @@ class TransactionCoordinator {
   void release_branches();
   void forget_listed_keys();
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   const std::span<const object::Key> keys_;
   const bool script_lock_;
   State state_ = State::idle;

@@ -17,6 +17,7 @@
 #include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/transactions/pending_replies.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/engine/dispatch_env.h"
 
 namespace quorate::redis {
 
@@ -43,7 +44,7 @@ class TransactionDriver {
   };
 
   // `budget` limits the replies, and may be null.
-  explicit TransactionDriver(ShardEngine& origin, std::shared_ptr<ReplyBudget> budget = nullptr)
+  explicit TransactionDriver(DispatchEnv& origin, std::shared_ptr<ReplyBudget> budget = nullptr)
       : origin_(origin), budget_(std::move(budget)) {}
 
   // On failure nothing is locked, and the error is the text of the client's reply.
@@ -92,12 +93,12 @@ class TransactionDriver {
   };
 
   runtime::Async<runtime::Status> lock_slots(const Options& options);
-  ShardHandle shard_of_target(size_t target) const;
-  void run_on_shard(ShardHandle shard, Batch batch);
+  ShardHandle<DispatchEnv> shard_of_target(size_t target) const;
+  void run_on_shard(ShardHandle<DispatchEnv> shard, Batch batch);
   static runtime::Async<void> run_at_participant(
       std::shared_ptr<TransactionCoordinator> transaction, size_t participant, Batch batch);
 
-  ShardEngine& origin_;
+  DispatchEnv& origin_;
   const std::shared_ptr<ReplyBudget> budget_;
   std::shared_ptr<coordinator::SlotLock> slots_;
   std::shared_ptr<TransactionCoordinator> transaction_;

@@ -49,7 +49,7 @@ namespace quorate::redis {
 class IntentParticipant;
 class IntentRecovery;
 class RecoveredTransactions;
-class ShardEngine;
+class DispatchEnv;
 class SharedTransactions;
 class TransactionStep;
 struct TransactionBranch;
@@ -110,7 +110,7 @@ class TransactionParticipant {
     bool call_failed = false;
   };
 
-  explicit TransactionParticipant(ShardEngine& engine);
+  explicit TransactionParticipant(DispatchEnv& env);
   ~TransactionParticipant();
 
   // Returns the id for a transaction that begins on this shard. Its upper half identifies the
@@ -118,7 +118,7 @@ class TransactionParticipant {
   uint64_t next_transaction_id();
   SharedTransactions& shared() { return *shared_; }
   // Serves the steps of other nodes, and the other peer services of this folder. REQUIRES: the
-  // engine and `calls` outlive this object.
+  // ShardEnv and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
   // Refuses new branches from other nodes from now on.
   void close() { closed_ = true; }
@@ -170,7 +170,7 @@ class TransactionParticipant {
   void release(Branch& branch);
   void schedule_check();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   const std::unique_ptr<RecoveredTransactions> recovered_;
   const std::unique_ptr<IntentParticipant> intents_;
   const std::unique_ptr<IntentRecovery> recovery_;

@@ -74,7 +74,7 @@ struct ChangesRequest {
 
 class ChangeFeeds final : private storage::StoreSubscriber {
  public:
-  explicit ChangeFeeds(ShardEngine& engine);
+  explicit ChangeFeeds(ShardEnv& env);
   ~ChangeFeeds() override;
 
   // Serves the requests of other nodes. REQUIRES: `calls` outlives this object.
@@ -110,7 +110,7 @@ class ChangeFeeds final : private storage::StoreSubscriber {
   void on_request(const object::NodeId& from, ChangesRequest request, Reply reply);
   void respond(const object::NodeId& to);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   std::vector<ShardChanges*> changes_;
   boost::unordered_flat_map<object::NodeId, Subscriber, cluster::NodeIdHash> subscribers_;
 };

@@ -32,8 +32,8 @@ class ChangeSources {
   // Delivers a batch. Its source sends no further one until acknowledge_batch(source) is called.
   using Send = std::function<void(size_t source, ShardChanges::Batch batch)>;
 
-  ChangeSources(ShardEngine& engine, uint64_t number, const std::vector<RemoteSlots>& remote_slots,
-                const Send& send);
+  ChangeSources(ShardEnv& env, ChangeFeeds& feeds, uint64_t number,
+                const std::vector<RemoteSlots>& remote_slots, const Send& send);
   ~ChangeSources();
 
   uint64_t number() const { return number_; }  // Identifies the replication stream.

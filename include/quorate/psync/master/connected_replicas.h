@@ -19,11 +19,15 @@
 #include <vector>
 
 #include "quorate/engine/replication_stream_stats.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/psync/master/replication_backlog.h"
 #include "quorate/runtime/files.h"
 
 namespace quorate::redis {
+
+class Session;
+class SessionTable;
 
 // A client that has sent SYNC or PSYNC.
 struct NewReplica {
@@ -62,9 +66,9 @@ class FilePieces {
 class ConnectedReplicas {
  public:
   // `advanced` is called when a replica's connection has accepted more of the stream.
-  ConnectedReplicas(ShardEngine& engine, ReplicationBacklog& backlog,
+  ConnectedReplicas(ShardEnv& env, Sharded<SessionTable> sessions, ReplicationBacklog& backlog,
                     std::function<void()> advanced)
-      : engine_(engine), backlog_(backlog), advanced_(std::move(advanced)) {}
+      : env_(env), sessions_(sessions), backlog_(backlog), advanced_(std::move(advanced)) {}
 
   bool empty() const { return replicas_.empty(); }
   bool contains(uint64_t client) const { return replicas_.contains(client); }
@@ -108,11 +112,12 @@ class ConnectedReplicas {
   // Tells the shards how many replicas count for min-replicas-to-write, if that has changed.
   void count_good();
   bool exceeds_output_limit(Replica& replica) const;
-  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+  uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
   // Runs `work` on the thread of the client's session, unless the session has ended.
   void with_session(uint64_t client, unsigned shard, std::function<void(Session&)> work);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<SessionTable> sessions_;
   ReplicationBacklog& backlog_;
   const std::function<void()> advanced_;
   std::map<uint64_t, Replica> replicas_;  // by client ID

@@ -14,11 +14,11 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 class FailoverCatchUp {
  public:
-  explicit FailoverCatchUp(ShardEngine& engine) : engine_(engine) { check_members(); }
+  explicit FailoverCatchUp(ShardEnv& env) : env_(env) { check_members(); }
 
   // Starts to pull if a member has failed since the last call.
   void check_members();
@@ -33,7 +33,7 @@ class FailoverCatchUp {
   void start();
   void pulled();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   std::vector<object::NodeId> failed_;
   std::shared_ptr<Round> round_;  // Callbacks hold a weak pointer to it.
 };

@@ -5,7 +5,7 @@
 // Each change of a setting costs all members a sync, so the setting lags by up to 30 s while the
 // backup is connected.
 //
-// Thread: that of shard 0. The engine outlives this object. Times: Unix ms, and 0 for none.
+// Thread: that of shard 0. The ShardEnv outlives this object. Times: Unix ms, and 0 for none.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "quorate/cluster/member_list.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {
 
@@ -23,7 +23,7 @@ class LastRestorePoint {
   // Returns the time in that setting. Thread: any.
   static uint64_t time_in(const cluster::MemberList& members);
 
-  explicit LastRestorePoint(ShardEngine& engine) : engine_(engine) {}
+  explicit LastRestorePoint(ShardEnv& env) : env_(env) {}
 
   uint64_t time_ms() const { return std::max(own_ms_, shared_ms_); }
 
@@ -39,7 +39,7 @@ class LastRestorePoint {
  private:
   void write_setting(uint64_t time_ms);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   uint64_t own_ms_ = 0, shared_ms_ = 0;
   unsigned writes_in_flight_ = 0;
 };

@@ -21,7 +21,7 @@
 //   REPLCONF RESEND <db> <key>       The stream sends the key's whole value, or its removal.
 //   REPLCONF RESTORE-POINT <number>  The stream gets PING <number>, and then a restore point.
 //
-// Thread: that of shard 0. The engine outlives this object. Source: Redis 7.2 replication.c.
+// Thread: that of shard 0. The ShardEnv outlives this object. Source: Redis 7.2 replication.c.
 #pragma once
 
 #include <cstdint>
@@ -35,8 +35,9 @@
 
 #include "quorate/cluster/database_map.h"
 #include "quorate/engine/replication_stream_stats.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/engine/shard_handle.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/connected_replicas.h"
@@ -48,9 +49,13 @@
 
 namespace quorate::redis {
 
+class ChangeFeeds;
+class FunctionLibraries;
+
 class ReplicationStream {
  public:
-  explicit ReplicationStream(ShardEngine& engine);
+  ReplicationStream(ShardEnv& env, Sharded<ChangeFeeds> feeds, const FunctionLibraries& functions,
+                    SnapshotParticipant& snapshots, Sharded<SessionTable> sessions);
 
   // Serves SYNC or PSYNC with a partial resynchronisation if possible, or else with a full one.
   void join(NewReplica replica);
@@ -69,7 +74,7 @@ class ReplicationStream {
   void flush(StreamFlush::Done done) { flush_.start(std::move(done)); }
   void request_restore_point(uint64_t client, int64_t number);
   void resend(uint64_t client, uint16_t shown_db, std::string name);
-  // Called when the engine has a new view of the cluster.
+  // Called when the shard has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;
 
@@ -79,7 +84,6 @@ class ReplicationStream {
   std::optional<std::vector<RemoteSlots>> remote_slots() const;
   void start();
   void end();
-  void on_shard(ShardHandle shard, const std::function<void(ShardEngine&)>& work);
   void begin_full_sync();
   void write_rdb();
   void on_rdb_written(runtime::Result<std::shared_ptr<runtime::File>> rdb);
@@ -104,7 +108,9 @@ class ReplicationStream {
   void pace_pieces();
   void each_second();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  const Sharded<ChangeFeeds> feeds_;
+  const FunctionLibraries& functions_;
   ReplicationBacklog backlog_;
   ConnectedReplicas replicas_;
   StreamTransaction transaction_;

@@ -50,8 +50,8 @@ class RestorePoints {
     std::function<bool(const RestorePointMark&)> append;
   };
 
-  RestorePoints(ShardEngine& engine, Stream stream)
-      : engine_(engine), stream_(std::move(stream)), barrier_(engine, stream_.state) {}
+  RestorePoints(ShardEnv& env, SnapshotParticipant& snapshots, Stream stream)
+      : env_(env), stream_(std::move(stream)), barrier_(env, snapshots, stream_.state) {}
 
   void confirmed(uint64_t client, uint64_t offset);
   // Makes attempts until a mark has been appended or the client has left.
@@ -76,9 +76,9 @@ class RestorePoints {
   runtime::Async<void> attempt_while_wanted();
   // Returns the delay before the next attempt.
   uint64_t end_attempt(const StreamBarrier::Outcome& outcome);
-  uint64_t now_ms() const { return engine_.loop().clock().wall_ms(); }
+  uint64_t now_ms() const { return env_.loop().clock().wall_ms(); }
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const Stream stream_;
   std::map<uint64_t, Backup> backups_;  // by client ID
   std::set<uint64_t> requesting_;       // The clients that wait for one mark.

@@ -45,7 +45,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ChangeFeeds;
+class ShardEnv;
 
 class ShardChanges {
  public:
@@ -67,7 +68,7 @@ class ShardChanges {
   using Send = std::function<void(Batch)>;
 
   // Starts to record the changes of these slots. A shard may have any number of instances.
-  ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send);
+  ShardChanges(ShardEnv& env, ChangeFeeds& change_feeds, const object::SlotSet& slots, Send send);
   ~ShardChanges();
   ShardChanges(const ShardChanges&) = delete;
   ShardChanges& operator=(const ShardChanges&) = delete;
@@ -128,7 +129,8 @@ class ShardChanges {
   void write_piece(Batch& batch);
   void load(const object::Key& key, const std::string& id);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  ChangeFeeds& change_feeds_;
   const object::SlotSet slots_;
   const Send send_;
   // Indexed by key ID: two bytes for the database, followed by the key's name.

@@ -17,6 +17,8 @@
 
 namespace quorate::redis {
 
+class SnapshotParticipant;
+
 class StreamBarrier {
  public:
   struct StreamState {
@@ -32,8 +34,8 @@ class StreamBarrier {
     uint64_t delay_ms = 0;  // before the next attempt
   };
 
-  StreamBarrier(ShardEngine& engine, std::function<StreamState()> state)
-      : engine_(engine), state_(std::move(state)) {}
+  StreamBarrier(ShardEnv& env, SnapshotParticipant& snapshots, std::function<StreamState()> state)
+      : env_(env), snapshots_(snapshots), state_(std::move(state)) {}
 
   // Makes one attempt. After a success the caller resumes before the stream can grow.
   runtime::Async<Outcome> pass();
@@ -45,7 +47,8 @@ class StreamBarrier {
   bool is_stream_unchanged();
   void end_barrier();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SnapshotParticipant& snapshots_;
   const std::function<StreamState()> state_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // null between attempts
   std::optional<StreamState> observed_;       // after the barrier's previous round

@@ -16,6 +16,8 @@
 
 namespace quorate::redis {
 
+class SnapshotParticipant;
+
 class StreamFlush {
  public:
   static constexpr uint64_t kTimeoutUs = 5'000'000;
@@ -26,7 +28,8 @@ class StreamFlush {
   };
   using Done = std::move_only_function<void(runtime::Status)>;
 
-  StreamFlush(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
+  StreamFlush(ShardEnv& env, SnapshotParticipant& snapshots, Stream stream)
+      : env_(env), snapshots_(snapshots), stream_(std::move(stream)) {}
 
   // Calls `done` in a later task. After kTimeoutUs it fails with the reason.
   void start(Done done);
@@ -35,7 +38,8 @@ class StreamFlush {
   runtime::Async<void> run();
   void end_barrier();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SnapshotParticipant& snapshots_;
   const Stream stream_;
   std::vector<Done> waiters_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // null between attempts

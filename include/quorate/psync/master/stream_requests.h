@@ -13,14 +13,16 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/engine/master_link_stats.h"
 #include "quorate/engine/replication_stream_stats.h"
+#include "quorate/engine/sharded.h"
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ReplicationStream;
+class ShardEnv;
 
 // Calls `done` when all streams have all acknowledged changes (stream_flush.h), or with the reason
 // why one has not.
-void flush_all_streams(ShardEngine& engine,
+void flush_all_streams(ShardEnv& env, Sharded<ReplicationStream> streams,
                        std::function<void(std::optional<std::string> failure)> done);
 
 struct OtherStreams {
@@ -35,7 +37,7 @@ struct OtherStreams {
 
 // Fetches the stats of the other nodes' streams. There are none unless
 // acts_as_one_server(), and a node that does not respond is left out. `done` may be called at once.
-void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done);
+void fetch_other_streams(ShardEnv& env, std::move_only_function<void(OtherStreams)> done);
 
 // Returns one stream with the replicas of all. It has the ID and the offsets of `own` if that has
 // replicas, and otherwise those of the longest stream. A replica of any other stream gets the
@@ -43,6 +45,7 @@ void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(Other
 ReplicationStreamStats joined_streams(ReplicationStreamStats own,
                                       std::vector<ReplicationStreamStats> others);
 
-void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_stream_requests(ShardEnv& env, Sharded<ReplicationStream> streams,
+                           cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -27,11 +27,12 @@ class StreamTransaction {
     std::function<void()> on_cut;
   };
 
-  StreamTransaction(ShardEngine& engine, ReplicationBacklog& backlog, Stream stream)
-      : engine_(engine),
+  StreamTransaction(ShardEnv& env, SnapshotParticipant& snapshots, ReplicationBacklog& backlog,
+                    Stream stream)
+      : env_(env),
         backlog_(backlog),
         stream_(std::move(stream)),
-        barrier_(engine, stream_.state) {}
+        barrier_(env, snapshots, stream_.state) {}
 
   // open() does nothing before this, because tools need no transactions.
   void enable() { is_enabled_ = true; }
@@ -52,7 +53,7 @@ class StreamTransaction {
  private:
   runtime::Async<void> seek_while_wanted();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   ReplicationBacklog& backlog_;
   const Stream stream_;
   StreamBarrier barrier_;

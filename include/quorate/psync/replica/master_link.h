@@ -28,7 +28,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class SessionTable;
+class ShardEnv;
 
 struct MasterLinkSettings {
   Credentials credentials;  // Without a password, no AUTH is sent to the master.
@@ -40,7 +41,8 @@ struct MasterLinkSettings {
 class MasterLink {
  public:
   struct Parts {
-    ShardEngine& engine;  // of shard 0
+    ShardEnv& env;           // of shard 0
+    SessionTable& sessions;  // of shard 0
     runtime::FileSystem& files;
     std::string directory;  // Where the master's RDB file is stored until it is loaded.
     std::function<std::unique_ptr<runtime::Executor>()> make_disk_thread;

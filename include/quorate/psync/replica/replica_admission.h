@@ -5,7 +5,7 @@
 //   - if they come from that master, because each server would replace the keys of the other.
 // The exception is PSYNC with the argument FAILOVER, by which a master hands its role over: it
 // promotes the cluster. Every node decides alike, since it reads the stream position from the
-// keyspace. Thread: the engine's. Source: syncCommand in Redis 7.2 replication.c.
+// keyspace. Thread: the shard's. Source: syncCommand in Redis 7.2 replication.c.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class SessionTable;
+class ShardEnv;
 
 struct SyncRequest {
   std::string ip = {};
@@ -25,6 +26,7 @@ struct SyncRequest {
 
 // `done` gets the error for the replica, or an empty text if it is admitted.
 using AdmissionDone = std::function<void(const std::string& error)>;
-void admit_replica(ShardEngine& engine, const SyncRequest& request, const AdmissionDone& done);
+void admit_replica(ShardEnv& env, SessionTable& sessions, const SyncRequest& request,
+                   const AdmissionDone& done);
 
 }  // namespace quorate::redis

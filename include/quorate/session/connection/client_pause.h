@@ -28,6 +28,9 @@
 
 namespace quorate::redis {
 
+class FunctionLibraries;
+class ScriptLibrary;
+
 // A CLIENT PAUSE as the cluster stores it: like a configuration directive (TextKind::directive),
 // under a name that no real directive has.
 struct StoredPause {
@@ -51,8 +54,9 @@ class ClientPause {
   static constexpr uint64_t kQueryPauseUs = 2'000'000;
 
   // `ended` is called at the end of each CLIENT PAUSE.
-  ClientPause(ShardEngine& engine, Sharded<ClientPause> all, runtime::Task ended)
-      : engine_(engine), all_(all), ended_(std::move(ended)) {}
+  ClientPause(ShardEnv& env, ScriptLibrary& scripts, const FunctionLibraries& functions,
+              Sharded<ClientPause> all, runtime::Task ended)
+      : env_(env), scripts_(scripts), functions_(functions), all_(all), ended_(std::move(ended)) {}
 
   // CLIENT PAUSE. A second pause can only make the current one longer and stricter.
   void begin(uint64_t until_ms, bool only_writes);
@@ -93,7 +97,9 @@ class ClientPause {
   void set_backlogged(unsigned shard, bool on);
   void update();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  ScriptLibrary& scripts_;
+  const FunctionLibraries& functions_;
   const Sharded<ClientPause> all_;
   runtime::Task ended_;
   Scope paused_ = Scope::nothing;      // for any reason

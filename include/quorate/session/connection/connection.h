@@ -16,6 +16,7 @@
 
 #include "quorate/engine/client_state.h"
 #include "quorate/engine/command_context.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/request.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/protocol/resp/reply_sink.h"
@@ -27,6 +28,7 @@
 namespace quorate::redis {
 
 class CommandRunner;
+class CommandTimes;
 
 // The outcome of dispatching a request. `stop` means that the request was not started: it stays in
 // the input, and is dispatched again when the connection can go on.
@@ -40,7 +42,8 @@ class Connection : public runtime::StreamHandler,
   // What the connections of a shard have in common.
   struct Shared;
 
-  ShardEngine& engine() { return engine_; }
+  DispatchEnv& env() { return env_; }
+  CommandTimes& times();
   ClientState& client() { return client_; }
   const ClientState& client() const { return client_; }
   ConnectionLimits& limits() { return limits_; }
@@ -123,7 +126,7 @@ class Connection : public runtime::StreamHandler,
 
  protected:
   // REQUIRES: `shared` outlives all calls.
-  Connection(ShardEngine& engine, Shared& shared, std::unique_ptr<runtime::Stream> stream);
+  Connection(DispatchEnv& env, Shared& shared, std::unique_ptr<runtime::Stream> stream);
 
   runtime::Stream& stream() { return *stream_; }
   // Whether resume() has work to do once all pending replies are complete.
@@ -164,7 +167,7 @@ class Connection : public runtime::StreamHandler,
   void evict_largest();
   void disconnect(Limit limit);
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   CommandRunner& runner_;
   Shared& shared_;
   std::unique_ptr<runtime::Stream> stream_;
@@ -181,10 +184,13 @@ class Connection : public runtime::StreamHandler,
 };
 
 struct Connection::Shared {
+  CommandTimes& times;
   FlightBudget flight_budget;
   ClientMemory memory = {};
   boost::intrusive::list<Connection, boost::intrusive::constant_time_size<false>> open = {};
   std::vector<std::shared_ptr<Connection>> to_flush = {};  // at the end of the turn
 };
+
+inline CommandTimes& Connection::times() { return shared_.times; }
 
 }  // namespace quorate::redis

@@ -17,7 +17,7 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 // The memory of a shard's connections. Each shard gets an equal share of maxmemory-clients.
 struct ClientMemory {
@@ -29,10 +29,10 @@ class ConnectionLimits {
  public:
   enum class Limit : uint8_t { query_buffer, output_buffer, client_memory };
 
-  ConnectionLimits(ShardEngine& engine, const ClientState& client, ClientMemory& memory)
-      : engine_(engine), client_(client), memory_(memory) {}
+  ConnectionLimits(ShardEnv& env, const ClientState& client, ClientMemory& memory)
+      : env_(env), client_(client), memory_(memory) {}
 
-  // Reads the engine's settings.
+  // Reads the shard's settings.
   void update();
   // Whether a hard limit is configured, so that it must be checked after every reply.
   bool enabled() const { return enabled_; }
@@ -56,7 +56,7 @@ class ConnectionLimits {
  private:
   size_t shard_bytes_max() const;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   const ClientState& client_;
   ClientMemory& memory_;
   bool enabled_ = false;

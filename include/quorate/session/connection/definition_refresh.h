@@ -16,11 +16,11 @@
 namespace quorate::redis {
 
 class Connection;
-class ShardEngine;
+class ShardEnv;
 
 class DefinitionRefresh {
  public:
-  explicit DefinitionRefresh(ShardEngine& engine) : engine_(engine) {}
+  explicit DefinitionRefresh(ShardEnv& env) : env_(env) {}
 
   // Begins a refresh if one is due. Call it before requests run. REQUIRES: the node is in a
   // cluster.
@@ -33,7 +33,7 @@ class DefinitionRefresh {
   runtime::Async<void> refresh();
   void release_connections();
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
   bool is_due_ = true;
   uint64_t view_version_ = 0, absences_ = 0;  // as of the last check
   runtime::Async<void> refresh_;

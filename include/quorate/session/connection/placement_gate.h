@@ -16,10 +16,17 @@
 
 namespace quorate::redis {
 
+class KeyMover;
+class SpanningWrites;
+
 class PlacementGate {
  public:
-  PlacementGate(ShardEngine& engine, Connection::Shared& connections)
-      : engine_(engine), connections_(connections) {}
+  PlacementGate(ShardEnv& env, KeyMover& key_mover, SpanningWrites& spanning_writes,
+                Connection::Shared& connections)
+      : env_(env),
+        key_mover_(key_mover),
+        spanning_writes_(spanning_writes),
+        connections_(connections) {}
 
   // Returns nothing if the request may run. It returns `go_on` after it has replied with an error,
   // and `stop` after it has blocked the session, which must dispatch the request again later.
@@ -37,7 +44,9 @@ class PlacementGate {
   runtime::Async<void> hold(std::shared_ptr<Connection> connection,
                             runtime::Async<runtime::Status> preparing);
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  KeyMover& key_mover_;
+  SpanningWrites& spanning_writes_;
   Connection::Shared& connections_;
   // The held clients, by id. The value is empty while a client waits, and then has the result of
   // moving its request's keys.

@@ -18,21 +18,22 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class FunctionLibraries;
+class ShardEnv;
+class SnapshotParticipant;
 
 using SaveEnded = std::move_only_function<void(runtime::Status)>;
 
-// Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
+// Returns the stream for a session of `env` with InternalClient::sees_stored. It writes and
 // syncs `file`, which must be empty, on `disk`. A dump for a Redis replica has this node's own
 // copies of the keys, because the replication stream continues from those.
 //
 // With an `origin` the file has that server's dialect and RDB version, or the oldest later version
 // that can represent the keys. The save fails if no version can. REQUIRES: a dump for a replica has
 // no origin. For `begun`, see SnapshotDump::Begun.
-std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
-                                                 std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended,
-                                                 std::optional<RdbOrigin> origin = std::nullopt,
-                                                 std::function<void()> begun = nullptr);
+std::unique_ptr<runtime::Stream> make_dump_saver(
+    ShardEnv& env, SnapshotParticipant& snapshots, const FunctionLibraries& functions,
+    runtime::Executor& disk, std::shared_ptr<runtime::File> file, DumpFor purpose, SaveEnded ended,
+    std::optional<RdbOrigin> origin = std::nullopt, std::function<void()> begun = nullptr);
 
 }  // namespace quorate::redis

@@ -20,7 +20,8 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class FunctionLibraries;
+class ShardEnv;
 
 struct SourceFile {
   std::string name;  // for errors and the log
@@ -67,7 +68,7 @@ struct DumpLimits {
 runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
                                                      const DumpLimits& limits);
 // Checks that the libraries can be loaded. Thread: the shard's.
-runtime::Status check_libraries(ShardEngine& engine, const std::vector<std::string>& code);
+runtime::Status check_libraries(FunctionLibraries& functions, const std::vector<std::string>& code);
 
 struct LoadHandler {
   std::function<void(uint64_t bytes_left)> progress;  // called periodically
@@ -75,7 +76,7 @@ struct LoadHandler {
 };
 
 // Before a successful load ends, it records what it has skipped (cluster/left_out.h).
-std::unique_ptr<runtime::Stream> make_file_loader(ShardEngine& engine, SourceFiles files,
+std::unique_ptr<runtime::Stream> make_file_loader(ShardEnv& env, SourceFiles files,
                                                   LoadHandler handler);
 
 }  // namespace quorate::redis

@@ -11,12 +11,12 @@
 
 namespace quorate::redis {
 
-class ShardEngine;
+class ShardEnv;
 
 class CompletedScripts {
  public:
   // Returns a hash of the scripts that the request runs.
-  static uint64_t id_of(const ShardEngine& engine, const Request& request);
+  static uint64_t id_of(const ShardEnv& env, const Request& request);
 
   bool contains(uint64_t id) const { return ids_.contains(id); }
   void add(uint64_t id) {

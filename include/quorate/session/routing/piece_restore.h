@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "quorate/dispatch/transactions/key_lock.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -21,7 +21,7 @@ class PieceRestore {
   // A client may take this long for its next piece.
   static constexpr uint64_t kIdleUs = 30'000'000;
 
-  PieceRestore(ShardEngine& origin, const Request& request, KeyLock::Crash crash)
+  PieceRestore(DispatchEnv& origin, const Request& request, KeyLock::Crash crash)
       : lock_(origin, request, crash) {}
 
   KeyLock& lock() { return lock_; }
@@ -43,10 +43,10 @@ class PieceRestore {
 };
 
 // Whether RESTORE writes this payload in pieces.
-bool is_large_payload(ShardEngine& engine, std::string_view payload);
+bool is_large_payload(ShardEnv& env, std::string_view payload);
 
 // Starts a RESTORE whose payload is large, which checks the payload and then writes it, both a
 // piece at a time. The request is copied.
-void restore_large_payload(ShardEngine& origin, const Request& request, Finish finish);
+void restore_large_payload(DispatchEnv& origin, const Request& request, Finish finish);
 
 }  // namespace quorate::redis

@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <memory>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/async.h"
 #include "quorate/session/connection/connection.h"
 #include "quorate/session/routing/restore_requests.h"
@@ -30,7 +31,7 @@ class RequestRouter {
   RequestRouter(const RequestRouter&) = delete;
   RequestRouter& operator=(const RequestRouter&) = delete;
 
-  // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
+  // Runs or routes a request with keys. REQUIRES: ShardEnv::clustered().
   Dispatch run_in_cluster(const Request& request);
   // Runs or routes a request with keys on a node that is in no cluster.
   Dispatch run_on_lone_node(const Request& request);
@@ -68,7 +69,7 @@ class RequestRouter {
   void send_parts(const Request& request, std::shared_ptr<ReplySink> whole);
 
   Connection& connection_;
-  ShardEngine& engine_;
+  DispatchEnv& env_;
   ClientState& client_;
   ReplyQueue& replies_;
   const std::shared_ptr<Pipeline> pipeline_;

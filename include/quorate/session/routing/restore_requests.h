@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/request.h"
 #include "quorate/runtime/async.h"
 #include "quorate/session/connection/connection.h"
@@ -21,8 +22,8 @@ class RestoreRequests {
   RestoreRequests& operator=(const RestoreRequests&) = delete;
 
   // Whether run() must run the request.
-  static bool applies_to(ShardEngine& engine, const Request& request) {
-    return request.spec->restores && has_pieces(engine, request);
+  static bool applies_to(DispatchEnv& env, const Request& request) {
+    return request.spec->restores && has_pieces(env, request);
   }
   Dispatch run(const Request& request);
   // Aborts an unfinished DYN.RESTORE when the connection closes.
@@ -32,7 +33,7 @@ class RestoreRequests {
   struct Piece;
   struct OpenRestore;
 
-  static bool has_pieces(ShardEngine& engine, const Request& request);
+  static bool has_pieces(DispatchEnv& env, const Request& request);
   // `connection` keeps this object alive.
   runtime::Async<void> write_pieces(std::shared_ptr<Connection> connection);
   runtime::Async<std::optional<Piece>> next_piece();

@@ -37,13 +37,19 @@
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/client_state.h"
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/async.h"
 #include "quorate/scripts/lua_state.h"
 #include "quorate/scripts/script_library.h"
 
 namespace quorate::redis {
+
+class AccessControl;
+class CommandTimes;
+class KeyMover;
+class ScriptLibrary;
+class SpanningWrites;
 
 class ScriptRun final : public ScriptServer {
  public:
@@ -57,7 +63,15 @@ class ScriptRun final : public ScriptServer {
   // The index of `numkeys` in the arguments. The keys and the other arguments follow it.
   static constexpr size_t kKeyCount = 2;
 
-  ScriptRun(ShardEngine& engine, std::shared_ptr<Script> script, Caller caller);
+  struct Parts {
+    ScriptLibrary& scripts;
+    CommandTimes& times;
+    AccessControl& access;
+    KeyMover& key_mover;
+    SpanningWrites& spanning_writes;
+  };
+
+  ScriptRun(DispatchEnv& env, const Parts& parts, std::shared_ptr<Script> script, Caller caller);
   ~ScriptRun() override;
   ScriptRun(const ScriptRun&) = delete;
   ScriptRun& operator=(const ScriptRun&) = delete;
@@ -117,7 +131,7 @@ class ScriptRun final : public ScriptServer {
   bool must_lock_first() const;
   bool needs_script_lock() const;
   bool call_leaves_shard() const;
-  uint64_t busy_after_us() const { return engine_.settings().busy_reply_threshold_ms * 1000; }
+  uint64_t busy_after_us() const { return env_.settings().busy_reply_threshold_ms * 1000; }
   void set_busy(bool on);
 
   static runtime::Async<void> send_reply(std::unique_ptr<ScriptRun> run,
@@ -142,7 +156,8 @@ class ScriptRun final : public ScriptServer {
   void run_call(const Request& request);
   Finish defer();
 
-  ShardEngine& engine_;
+  DispatchEnv& env_;
+  const Parts parts_;
   const std::shared_ptr<Script> script_;
   const std::shared_ptr<LuaState> lua_;
   const Caller caller_;
@@ -159,7 +174,7 @@ class ScriptRun final : public ScriptServer {
   // The ChangeLog::mark() at which the script began, if it then ran without locks and has had to
   // wait. The changes since then belong to its transaction.
   std::optional<uint64_t> unlocked_since_;
-  TransactionDriver driver_{engine_};
+  TransactionDriver driver_{env_};
   const std::shared_ptr<TransactionCoordinator>& transaction_ = driver_.two_phase();
   ScriptKeys used_keys_;
   bool has_script_lock_ = false;

@@ -8,15 +8,17 @@
 
 #include <memory>
 
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 #include "quorate/storage/store/store_feed.h"
 
 namespace quorate::redis {
 
+class SessionTable;
+
 class MergedSamples final : private storage::StoreSubscriber {
  public:
-  // REQUIRES: ShardEngine::shard_cluster() is not null.
-  explicit MergedSamples(ShardEngine& engine);
+  // REQUIRES: ShardEnv::shard_cluster() is not null.
+  MergedSamples(ShardEnv& env, SessionTable& sessions);
   ~MergedSamples() override;
   MergedSamples(const MergedSamples&) = delete;
   MergedSamples& operator=(const MergedSamples&) = delete;
@@ -30,7 +32,8 @@ class MergedSamples final : private storage::StoreSubscriber {
 
   void will_apply(const object::Change& change) override;
 
-  ShardEngine& engine_;
+  ShardEnv& env_;
+  SessionTable& sessions_;
   const std::shared_ptr<Work> work_;
 };
 

@@ -1,4 +1,4 @@
-#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_env.h"
 
 #include <string>
 #include <utility>
@@ -12,7 +12,7 @@ constexpr uint64_t kJournalRetryUs = 100'000;
 
 }  // namespace
 
-ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
+ShardEnv::ShardEnv(Parts parts, unsigned shard, EngineSettings settings)
     : loop_(parts.loop),
       random_(parts.random),
       scheduler_(parts.scheduler),
@@ -24,12 +24,12 @@ ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
   statistics_.reset(commands_.id_count());
 }
 
-void ShardEngine::set_settings(const EngineSettings& settings) {
+void ShardEnv::set_settings(const EngineSettings& settings) {
   settings_ = settings;
   availability_.update_refusals();
 }
 
-void ShardEngine::commit_turn() {
+void ShardEnv::commit_turn() {
   const runtime::Status written = scheduler_.end_turn();
   if (shard_cluster_ != nullptr) shard_cluster_->end_turn();
   if (!written && !journal_failing_) {
@@ -39,25 +39,25 @@ void ShardEngine::commit_turn() {
   journal_failing_ = !written.has_value();
   const bool is_unsyncable = scheduler_.has_unsyncable_changes();
   if (std::exchange(has_unsyncable_changes_, is_unsyncable) == is_unsyncable) return;
-  for (ShardEngine* const engine : engines_) {
-    engine->loop_.post([engine, is_unsyncable] {
-      engine->availability().count_unsyncable_shard(is_unsyncable ? 1 : -1);
+  for (ShardEnv* const env : shards_) {
+    env->loop_.post([env, is_unsyncable] {
+      env->availability().count_unsyncable_shard(is_unsyncable ? 1 : -1);
     });
   }
 }
 
-void ShardEngine::reset_statistics() {
+void ShardEnv::reset_statistics() {
   statistics_.reset(commands_.id_count());
   store().reset_statistics();
   scheduler_.keys().reset_statistics();
 }
 
-bool ShardEngine::is_sentinel_for(const ClientState& client) const {
+bool ShardEnv::is_sentinel_for(const ClientState& client) const {
   const std::string port = ":" + std::to_string(settings_.sentinel_port);
   return settings_.sentinel_port != 0 && client.local_address.ends_with(port);
 }
 
-void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
+void ShardEnv::run_after(uint64_t delay_us, runtime::Task task) {
   const uint64_t id = next_delayed_++;
   delayed_[id] = loop_.start_timer(delay_us, 0, [this, id, task = std::move(task)]() mutable {
     task();
@@ -65,14 +65,14 @@ void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
   });
 }
 
-runtime::Async<void> ShardEngine::await_commit() {
+runtime::Async<void> ShardEnv::await_commit() {
   const runtime::Signal committed;
   scheduler_.after_turn(loop_, committed.sender());
   co_await committed;
 }
 
 // The map is moved out first, because the destructor of a task may call run_after().
-void ShardEngine::cancel_waiting_work() {
+void ShardEnv::cancel_waiting_work() {
   coroutines_.cancel();
   while (!delayed_.empty()) std::exchange(delayed_, {}).clear();
 }

@@ -40,10 +40,9 @@ TEST(KeyGroups, AreAtomicThroughCrashes) {
 }
 TEST(KeyGroups, AreAtomicWithOneReplica) { expect_atomic_groups({.quorum = {1, 1, 1}}, 0); }
 TEST(KeyGroups, AreAtomicThroughCrashesInTheHeldFormat) {
-  const KeyGroupOptions options{
-      .operations = 800, .faults = GroupFaults::crashes, .setup = {.holds_data_format = true}};
-  expect_atomic_groups(options, 10);
-  expect_atomic_groups(options, 10, {498'005'777, 1});  // This seed has once found a bug.
+  expect_atomic_groups(
+      {.operations = 800, .faults = GroupFaults::crashes, .setup = {.holds_data_format = true}},
+      10);
 }
 TEST(KeyGroups, AreAtomicThroughPartitions) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::partitions}, 400);

@@ -17,6 +17,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -140,10 +142,7 @@ std::optional<ScanOptions> scan_options(CommandContext& context, const NamedElem
     } else {
       options.count = 0;
     }
-    if (options.count < 1) {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
-    }
+    if (options.count < 1) return refuse(context, kSyntaxError);
   }
   return options;
 }

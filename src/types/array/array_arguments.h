@@ -15,6 +15,7 @@
 #include "quorate/engine/arguments.h"
 
 #include "types/array/array_ref.h"
+#include "types/command_parts.h"
 
 namespace quorate::redis {
 
@@ -38,8 +39,7 @@ inline std::optional<uint64_t> array_index_argument(CommandContext& context, siz
                                                     uint64_t most = kArrayIndexMax) {
   const auto index = parse_array_index(context.args[at]);
   if (index && *index <= most) return index;
-  context.reply.error("ERR invalid array index");
-  return std::nullopt;
+  return refuse(context, "ERR invalid array index");
 }
 
 // Parses the arguments at `at` and after it.
@@ -55,8 +55,7 @@ inline std::optional<size_t> array_limit_argument(CommandContext& context, size_
   const auto limit = integer_argument(context, at);
   if (!limit) return std::nullopt;
   if (*limit > 0) return static_cast<size_t>(*limit);
-  context.reply.error("ERR LIMIT must be positive");
-  return std::nullopt;
+  return refuse(context, "ERR LIMIT must be positive");
 }
 
 inline void reply_unsigned(ReplyWriter& reply, uint64_t number) {

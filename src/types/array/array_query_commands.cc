@@ -23,6 +23,7 @@
 #include "types/array/array_filter.h"
 #include "types/array/array_ref.h"
 #include "types/array/array_type.h"
+#include "types/command_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -77,17 +78,14 @@ std::optional<uint64_t> array_bound_argument(CommandContext& context, size_t at)
 std::optional<ArrayGrepOptions> array_grep_options(CommandContext& context, ArrayFilter& filter) {
   constexpr std::string_view kKinds[] = {"EXACT", "MATCH", "GLOB", "RE"};
   const Args args = context.args;
-  const auto refuse = [&](std::string_view error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
   ArrayGrepOptions options;
   ArrayFilter::Options matching;
   for (size_t at = 4; at < args.size(); ++at) {
     const std::string_view word = args[at];
     const bool has_value = at + 1 < args.size();
     if (const auto kind = array_keyword<ArrayFilter::Kind>(word, kKinds); kind && has_value) {
-      if (const auto added = filter.add(*kind, args[++at]); !added) return refuse(added.error());
+      if (const auto added = filter.add(*kind, args[++at]); !added)
+        return refuse(context, added.error());
     } else if (same_name(word, "LIMIT") && has_value) {
       const auto limit = array_limit_argument(context, ++at);
       if (!limit) return std::nullopt;
@@ -99,11 +97,12 @@ std::optional<ArrayGrepOptions> array_grep_options(CommandContext& context, Arra
     } else if (same_name(word, "NOCASE")) {
       matching.ignores_case = true;
     } else {
-      return refuse(kSyntaxError);
+      return refuse(context, kSyntaxError);
     }
   }
-  if (filter.empty()) return refuse(kSyntaxError);
-  if (const auto compiled = filter.compile(matching); !compiled) return refuse(compiled.error());
+  if (filter.empty()) return refuse(context, kSyntaxError);
+  if (const auto compiled = filter.compile(matching); !compiled)
+    return refuse(context, compiled.error());
   return options;
 }
 

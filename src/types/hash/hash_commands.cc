@@ -15,6 +15,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/hash/hash_ref.h"
 
+#include "types/command_parts.h"
 #include "types/hash/hash_type.h"
 #include "types/named_elements.h"
 
@@ -75,11 +76,6 @@ std::optional<int64_t> set_pairs(CommandContext& context) {
 constexpr std::string_view kFieldsMissing = "ERR missing FIELDS argument";
 constexpr std::string_view kFieldsRepeated = "ERR FIELDS keyword specified multiple times";
 
-std::nullopt_t refuse_fields(CommandContext& context, std::string_view error) {
-  context.reply.error(error);
-  return std::nullopt;
-}
-
 std::string unknown_field_option(std::string_view word) {
   word = word.substr(0, word.find('\0'));
   return "ERR unknown argument: " + std::string(word.substr(0, word.find_last_not_of("\r\n") + 1));
@@ -89,25 +85,24 @@ std::string unknown_field_option(std::string_view word) {
 // reply.
 std::optional<Args> fields_argument(CommandContext& context) {
   if (!same_name(context.args[2], "FIELDS")) {
-    return refuse_fields(context,
-                         "ERR Mandatory argument FIELDS is missing or not at the right position");
+    return refuse(context, "ERR Mandatory argument FIELDS is missing or not at the right position");
   }
   const int64_t count = object::parse_integer(context.args[3]).value_or(0);
-  if (count < 1) return refuse_fields(context, "ERR Number of fields must be a positive integer");
+  if (count < 1) return refuse(context, "ERR Number of fields must be a positive integer");
   const Args fields = context.args.subspan(4);
   if (fields.size() == static_cast<size_t>(count)) return fields;
-  return refuse_fields(context, "ERR The `numfields` parameter must match the number of arguments");
+  return refuse(context, "ERR The `numfields` parameter must match the number of arguments");
 }
 
 // The same for a clause at `at` that options may follow, in which each field has `width` arguments.
 std::optional<Args> fields_among_options(CommandContext& context, size_t at, size_t width,
                                          std::string_view bad_count) {
-  if (at + 1 == context.args.size()) return refuse_fields(context, wrong_arity_text(context.spec));
+  if (at + 1 == context.args.size()) return refuse(context, wrong_arity_text(context.spec));
   const int64_t count = object::parse_integer(context.args[at + 1]).value_or(0);
-  if (count < 1 || count > INT32_MAX) return refuse_fields(context, bad_count);
+  if (count < 1 || count > INT32_MAX) return refuse(context, bad_count);
   const Args rest = context.args.subspan(at + 2);
   const size_t words = static_cast<size_t>(count) * width;
-  if (words > rest.size()) return refuse_fields(context, "ERR wrong number of arguments");
+  if (words > rest.size()) return refuse(context, "ERR wrong number of arguments");
   return rest.first(words);
 }
 
@@ -127,10 +122,7 @@ constexpr int64_t kFieldExpiryMaxMs = (int64_t{1} << 46) - 1;
 std::optional<uint64_t> field_expiry_argument(CommandContext& context, size_t at, TimeForm form) {
   const auto number = integer_argument(context, at);
   if (!number) return std::nullopt;
-  if (*number < 0) {
-    context.reply.error("ERR invalid expire time, must be >= 0");
-    return std::nullopt;
-  }
+  if (*number < 0) return refuse(context, "ERR invalid expire time, must be >= 0");
   const int64_t unit = form.unit == TimeForm::Unit::seconds ? 1000 : 1;
   const int64_t base =
       form.from == TimeForm::From::now ? static_cast<int64_t>(context.now_ms()) : 0;
@@ -243,11 +235,11 @@ std::optional<FieldOptions> field_options(CommandContext& context, FieldCommand 
     const std::string_view word = args[at];
     const auto form = time_form_named(word);
     if ((form || same_name(word, timeless)) && (options.expiry_ms || options.keep_expiry)) {
-      return refuse_fields(context, "ERR Only one of EX, PX, EXAT, PXAT or " +
-                                        std::string(timeless) + " arguments can be specified");
+      return refuse(context, "ERR Only one of EX, PX, EXAT, PXAT or " + std::string(timeless) +
+                                 " arguments can be specified");
     }
     if (same_name(word, "FIELDS")) {
-      if (!options.fields.empty()) return refuse_fields(context, kFieldsRepeated);
+      if (!options.fields.empty()) return refuse(context, kFieldsRepeated);
       const auto fields =
           fields_among_options(context, at, sets ? 2 : 1, "ERR invalid number of fields");
       if (!fields) return std::nullopt;
@@ -255,7 +247,7 @@ std::optional<FieldOptions> field_options(CommandContext& context, FieldCommand 
       at += 1 + fields->size();
     } else if (sets && is_one_of(word, {"FNX", "FXX"})) {
       if (options.fields_must_exist) {
-        return refuse_fields(context, "ERR Only one of FXX or FNX arguments can be specified");
+        return refuse(context, "ERR Only one of FXX or FNX arguments can be specified");
       }
       options.fields_must_exist = same_name(word, "FXX");
     } else if (sets && !options.key_must_exist && is_one_of(word, {"NX", "XX"})) {
@@ -264,14 +256,14 @@ std::optional<FieldOptions> field_options(CommandContext& context, FieldCommand 
       options.keep_expiry = sets;
       if (!sets) options.expiry_ms = 0;
     } else if (form) {
-      if (++at == args.size()) return refuse_fields(context, "ERR missing expire time");
+      if (++at == args.size()) return refuse(context, "ERR missing expire time");
       options.expiry_ms = field_expiry_argument(context, at, *form);
       if (!options.expiry_ms) return std::nullopt;
     } else {
-      return refuse_fields(context, unknown_field_option(word));
+      return refuse(context, unknown_field_option(word));
     }
   }
-  if (options.fields.empty()) return refuse_fields(context, kFieldsMissing);
+  if (options.fields.empty()) return refuse(context, kFieldsMissing);
   return options;
 }
 

@@ -19,6 +19,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/list/list_ref.h"
 
+#include "types/command_parts.h"
 #include "types/list/list_type.h"
 
 namespace quorate::redis {
@@ -79,8 +80,7 @@ std::optional<End> end_argument(CommandContext& context, size_t index) {
   const Args args = context.args;
   if (index < args.size() && same_name(args[index], "LEFT")) return End::front;
   if (index < args.size() && same_name(args[index], "RIGHT")) return End::back;
-  context.reply.error(kSyntaxError);
-  return std::nullopt;
+  return refuse(context, kSyntaxError);
 }
 
 // Moves a value from the first key's list to the second key's, which may be the same list.
@@ -131,15 +131,11 @@ std::optional<MoveOptions> move_options(CommandContext& context, size_t at) {
   options.one_by_one = same_name(args.back(), "OBO");
   if (at + 3 != args.size() || !(options.is_exact || same_name(args[at], "COUNT")) ||
       !(options.one_by_one || same_name(args.back(), "BULK"))) {
-    context.reply.error(kSyntaxError);
-    return std::nullopt;
+    return refuse(context, kSyntaxError);
   }
   const auto count = integer_argument(context, at + 1, kBadCount);
   if (!count) return std::nullopt;
-  if (*count <= 0) {
-    context.reply.error(kBadCount);
-    return std::nullopt;
-  }
+  if (*count <= 0) return refuse(context, kBadCount);
   options.count = static_cast<size_t>(*count);
   return options;
 }
@@ -235,35 +231,30 @@ struct PositionOptions {
 std::optional<PositionOptions> position_options(CommandContext& context) {
   const Args args = context.args;
   PositionOptions options;
-  std::string_view error;
-  for (size_t at = 3; at < args.size() && error.empty(); at += 2) {
+  for (size_t at = 3; at < args.size(); at += 2) {
     const bool rank = same_name(args[at], "RANK");
     const bool count = same_name(args[at], "COUNT");
     if (at + 1 == args.size() || !(rank || count || same_name(args[at], "MAXLEN"))) {
-      error = kSyntaxError;
-      break;
+      return refuse(context, kSyntaxError);
     }
     const std::string_view negative =
         count ? "ERR COUNT can't be negative" : "ERR MAXLEN can't be negative";
     const auto value = integer_argument(context, at + 1, rank ? kNotAnInteger : negative);
     if (!value) return std::nullopt;
     if (rank && *value == 0) {
-      error =
-          "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
-          "use negative to start from the end of the list";
+      return refuse(context,
+                    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
+                    "second ... or use negative to start from the end of the list");
     }
-    if (!rank && *value < 0) error = negative;
+    if (!rank && *value < 0) return refuse(context, negative);
     (rank ? options.rank : count ? options.count.emplace() : options.most) = *value;
   }
   constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
-  if (error.empty() && options.rank < -kMost) {
-    context.reply.error(
-        fmt::format("ERR value is out of range, value must between {} and {}", -kMost, kMost));
-    return std::nullopt;
+  if (options.rank < -kMost) {
+    return refuse(context, fmt::format("ERR value is out of range, value must between {} and {}",
+                                       -kMost, kMost));
   }
-  if (error.empty()) return options;
-  context.reply.error(error);
-  return std::nullopt;
+  return options;
 }
 
 std::vector<size_t> positions_of(const ListRef& list, std::string_view value,

@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/command_parts.h"
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_type.h"
@@ -114,8 +115,7 @@ bool claim_options(CommandContext& context, size_t at, Claim& claim, StreamId& l
 std::optional<StreamRef> existing_group(CommandContext& context) {
   auto stream = open_as<StreamRef>(context);
   if (!stream || (stream->exists() && stream->group(context.args[2]))) return stream;
-  context.reply.error(no_group(context.args[1], context.args[2]));
-  return std::nullopt;
+  return refuse(context, no_group(context.args[1], context.args[2]));
 }
 
 void reply_pending_summary(CommandContext& context, const StreamRef& stream) {

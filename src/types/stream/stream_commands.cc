@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/command_parts.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
@@ -44,26 +45,23 @@ std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) 
 // error reply.
 std::optional<StreamId> new_id(CommandContext& context, std::string_view text,
                                const StreamHead& head) {
-  const auto refuse = [&context](std::string_view error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
-  if (head.last_id == StreamId::last()) return refuse(kExhausted);
+  if (head.last_id == StreamId::last()) return refuse(context, kExhausted);
   if (text == "*") return own_id(context, head);
   const bool any_sequence = text.ends_with("-*");
   if (any_sequence) text.remove_suffix(2);
   auto id = parse_stream_id(text);
   if (!id || (any_sequence && text.find('-') != std::string_view::npos))
-    return refuse(kBadStreamId);
+    return refuse(context, kBadStreamId);
   if (any_sequence && id->ms == head.last_id.ms) {
     const auto next = head.last_id.next();
     if (next && next->ms == id->ms) id = next;
   }
   if (!any_sequence && *id == StreamId{}) {
-    return refuse("ERR The ID specified in XADD must be greater than 0-0");
+    return refuse(context, "ERR The ID specified in XADD must be greater than 0-0");
   }
   if (*id > head.last_id) return id;
-  return refuse("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+  return refuse(context,
+                "ERR The ID specified in XADD is equal or smaller than the target stream top item");
 }
 
 void reply_range(CommandContext& context, size_t from, size_t to, StreamRef::Way way) {

@@ -8,6 +8,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/command_parts.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_type.h"
 
@@ -25,10 +26,6 @@ struct DeleteOptions {
 // Parses the options from `at` on. Returns nothing after writing an error reply.
 std::optional<DeleteOptions> delete_options(CommandContext& context, size_t at) {
   const Args args = context.args;
-  const auto refuse = [&context](std::string_view error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
   DeleteOptions options;
   for (bool has_policy = false; at < args.size(); ++at) {
     if (const auto policy = StreamReferences::policy_named(args[at]); policy && !has_policy) {
@@ -36,11 +33,11 @@ std::optional<DeleteOptions> delete_options(CommandContext& context, size_t at) 
       has_policy = true;
       continue;
     }
-    if (!same_name(args[at], "IDS") || at + 1 == args.size()) return refuse(kSyntaxError);
+    if (!same_name(args[at], "IDS") || at + 1 == args.size()) return refuse(context, kSyntaxError);
     const int64_t count = object::parse_integer(args[++at]).value_or(0);
-    if (count < 1) return refuse("ERR Number of IDs must be a positive integer");
+    if (count < 1) return refuse(context, "ERR Number of IDs must be a positive integer");
     if (std::cmp_greater_equal(count, args.size() - at)) {
-      return refuse("ERR The `numids` parameter must match the number of arguments");
+      return refuse(context, "ERR The `numids` parameter must match the number of arguments");
     }
     options.ids = args.subspan(at + 1, static_cast<size_t>(count));
     at += options.ids.size();
@@ -53,10 +50,7 @@ std::optional<std::vector<StreamId>> ids_to_delete(CommandContext& context, Args
   std::vector<StreamId> ids;
   for (const std::string_view text : texts) {
     const auto id = parse_stream_id(text);
-    if (!id) {
-      context.reply.error(kBadStreamId);
-      return std::nullopt;
-    }
+    if (!id) return refuse(context, kBadStreamId);
     ids.push_back(*id);
   }
   return ids;

@@ -18,6 +18,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/command_parts.h"
 #include "types/stream/group_read_reply.h"
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_lag.h"
@@ -50,15 +51,14 @@ std::optional<StreamRef> group_argument(CommandContext& context, bool must_exist
   auto stream = open_as<StreamRef>(context);
   if (!stream) return std::nullopt;
   if (!stream->exists()) {
-    context.reply.error(
+    return refuse(
+        context,
         "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to "
         "use the MKSTREAM option to create an empty stream automatically.");
-    return std::nullopt;
   }
   if (must_exist && !stream->group(context.args[3])) {
-    context.reply.error("NOGROUP No such consumer group '" + std::string(context.args[3]) +
-                        "' for key name '" + std::string(context.args[2]) + "'");
-    return std::nullopt;
+    return refuse(context, "NOGROUP No such consumer group '" + std::string(context.args[3]) +
+                               "' for key name '" + std::string(context.args[2]) + "'");
   }
   return stream;
 }
@@ -82,14 +82,10 @@ std::optional<GroupOptions> group_options(CommandContext& context, bool creates)
     } else if (same_name(args[at], "ENTRIESREAD") && at + 1 < args.size()) {
       const auto read = integer_argument(context, ++at);
       if (!read) return std::nullopt;
-      if (*read < -1) {
-        context.reply.error("ERR value for ENTRIESREAD must be positive or -1");
-        return std::nullopt;
-      }
+      if (*read < -1) return refuse(context, "ERR value for ENTRIESREAD must be positive or -1");
       options.entries_read = static_cast<uint64_t>(*read);
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   return options;
@@ -247,25 +243,22 @@ std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptio
   for (size_t i = 0; i < options.keys; ++i) {
     const std::string_view text = context.args[options.first_key + options.keys + i];
     if (text == "$" || text == "+") {
-      context.reply.error(fmt::format(
-          "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the "
-          "history of this consumer by specifying a proper ID, or use the > ID to get new "
-          "messages. The {0} ID would just return an empty result set.",
-          text));
-      return std::nullopt;
+      return refuse(
+          context,
+          fmt::format(
+              "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the "
+              "history of this consumer by specifying a proper ID, or use the > ID to get new "
+              "messages. The {0} ID would just return an empty result set.",
+              text));
     }
     const auto stream = open_as<StreamRef>(context, i);
     if (!stream) return std::nullopt;
     if (!stream->exists() || !StreamRef(*stream).group(options.group)) {
-      context.reply.error(no_group(context.keys[i].name, options.group) +
-                          " in XREADGROUP with GROUP option");
-      return std::nullopt;
+      return refuse(context, no_group(context.keys[i].name, options.group) +
+                                 " in XREADGROUP with GROUP option");
     }
     const auto id = text == ">" ? std::optional<StreamId>() : parse_stream_id(text);
-    if (text != ">" && !id) {
-      context.reply.error(kBadStreamId);
-      return std::nullopt;
-    }
+    if (text != ">" && !id) return refuse(context, kBadStreamId);
     result.ids.push_back(id);
   }
   return result;

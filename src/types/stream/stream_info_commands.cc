@@ -17,6 +17,7 @@
 #include "quorate/session/internal/propagated_command.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/command_parts.h"
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"
@@ -41,8 +42,7 @@ constexpr std::array<std::string_view, 6> kInfoHelp{
 std::optional<StreamRef> existing_stream(CommandContext& context) {
   auto stream = read_as<StreamRef>(context);
   if (!stream || stream->exists()) return stream;
-  context.reply.error("ERR no such key");
-  return std::nullopt;
+  return refuse(context, "ERR no such key");
 }
 
 void reply_known(ReplyWriter& reply, uint64_t number) {

@@ -13,6 +13,8 @@
 #include "quorate/rdb/rdb_packed.h"
 #include "quorate/session/internal/propagated_command.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -30,8 +32,7 @@ bool parse_part(std::string_view text, uint64_t& part) {
 std::optional<int64_t> not_negative(CommandContext& context, size_t index, std::string_view error) {
   const auto value = integer_argument(context, index);
   if (!value || *value >= 0) return value;
-  context.reply.error(error);
-  return std::nullopt;
+  return refuse(context, error);
 }
 
 // Parses one end of a range, and converts an exclusive bound to an inclusive one.
@@ -42,10 +43,7 @@ std::optional<StreamId> range_end(CommandContext& context, size_t index, bool is
   if (!excluded && text == "-") return StreamId{};
   if (!excluded && text == "+") return StreamId::last();
   const auto id = parse_stream_id(text, is_from ? 0 : UINT64_MAX);
-  if (!id) {
-    context.reply.error(kBadStreamId);
-    return std::nullopt;
-  }
+  if (!id) return refuse(context, kBadStreamId);
   if (!excluded) return id;
   const auto beside = is_from ? id->next() : id->previous();
   if (!beside) {
@@ -114,10 +112,6 @@ void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields, size_
 std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
   using By = TrimOptions::By;
   const Args args = context.args;
-  const auto refuse = [&context](std::string_view error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
   TrimOptions options;
   bool limited = false;
   size_t at = 2;
@@ -128,6 +122,7 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
     if ((by_length || same_name(args[at], "MINID")) && more) {
       if (options.by != By::nothing) {
         return refuse(
+            context,
             "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
       }
       options.by = by_length ? By::length : By::id;
@@ -156,20 +151,21 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
       const size_t words = idempotency_words(args.subspan(at));
       if (words == 0) break;
       const std::string error = take_idempotency(args.subspan(at, words), options);
-      if (!error.empty()) return refuse(error);
+      if (!error.empty()) return refuse(context, error);
       at += words - 1;
     } else {
-      return refuse(kSyntaxError);
+      return refuse(context, kSyntaxError);
     }
   }
   if (limited && options.by == By::nothing) {
-    return refuse("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+    return refuse(context,
+                  "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
   }
   if (!adds && options.by == By::nothing) {
-    return refuse("ERR syntax error, XTRIM must be called with a trimming strategy");
+    return refuse(context, "ERR syntax error, XTRIM must be called with a trimming strategy");
   }
   if (limited && !options.roughly) {
-    return refuse("ERR syntax error, LIMIT cannot be used without the special ~ option");
+    return refuse(context, "ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
   if (options.roughly && !limited) {
     const uint64_t nodes = kRoughNodes * context.env.settings().stream_node_entries_max;

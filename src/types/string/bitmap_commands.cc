@@ -14,6 +14,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"
 
+#include "types/command_parts.h"
 #include "types/string/bit_string.h"
 #include "types/string/string_type.h"
 
@@ -34,8 +35,7 @@ std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
   const bool fits =
       number && !__builtin_mul_overflow(*number, counts_fields ? field_bits : 1, &offset);
   if (!fits || offset < 0 || offset / kByteBits >= context.env.settings().bulk_bytes_max) {
-    context.reply.error("ERR bit offset is not an integer or out of range");
-    return std::nullopt;
+    return refuse(context, "ERR bit offset is not an integer or out of range");
   }
   return static_cast<uint64_t>(offset);
 }
@@ -247,10 +247,7 @@ std::optional<std::vector<FieldOperation>> parse_operations(CommandContext& cont
   for (size_t at = 2; at < args.size();) {
     if (same_name(args[at], "OVERFLOW") && at + 1 < args.size()) {
       const auto named = overflow_named(args[at + 1]);
-      if (!named) {
-        context.reply.error("ERR Invalid OVERFLOW type specified");
-        return std::nullopt;
-      }
+      if (!named) return refuse(context, "ERR Invalid OVERFLOW type specified");
       overflow = *named;
       at += 2;
       continue;

@@ -16,6 +16,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"
 
+#include "types/command_parts.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
@@ -155,8 +156,7 @@ std::optional<IncrexOptions> increx_options(CommandContext& context) {
     } else if (!has_expiry && at + 1 < args.size() && time_form_named(word)) {
       options.time_at = ++at;
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   return options;

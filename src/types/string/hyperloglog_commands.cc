@@ -9,6 +9,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/command_parts.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
@@ -30,12 +31,10 @@ std::optional<Counted> counted_in(CommandContext& context, const std::optional<K
   Counted found{*key, text_of(context, *key, scratch)};
   if (!key->exists) return found;
   if (!hyperloglog::has_header(found.value)) {
-    context.reply.error("WRONGTYPE Key is not a valid HyperLogLog string value.");
-    return std::nullopt;
+    return refuse(context, "WRONGTYPE Key is not a valid HyperLogLog string value.");
   }
   if (!hyperloglog::is_intact(found.value)) {
-    context.reply.error("INVALIDOBJ Corrupted HLL object detected");
-    return std::nullopt;
+    return refuse(context, "INVALIDOBJ Corrupted HLL object detected");
   }
   return found;
 }

@@ -9,6 +9,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/command_parts.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
@@ -91,13 +92,11 @@ std::optional<LcsOptions> parse_options(CommandContext& context) {
       if (!size) return std::nullopt;
       options.size_min = *size;
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   if (options.length && options.ranges) {
-    context.reply.error("ERR If you want both the length and indexes, please just use IDX.");
-    return std::nullopt;
+    return refuse(context, "ERR If you want both the length and indexes, please just use IDX.");
   }
   return options;
 }

@@ -14,6 +14,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"
 
+#include "types/command_parts.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
@@ -43,8 +44,7 @@ std::optional<bool> passes(CommandContext& context, const KeyRef& key, ValueComp
   if (!comparison.by_digest) return (value == expected) == comparison.equal;
   const std::string digest = value_digest(value);
   if (expected.size() == digest.size()) return same_name(expected, digest) == comparison.equal;
-  context.reply.error("ERR must be exactly 16 hexadecimal characters");
-  return std::nullopt;
+  return refuse(context, "ERR must be exactly 16 hexadecimal characters");
 }
 
 std::optional<bool> allows(CommandContext& context, const SetOptions& options, const KeyRef& key) {

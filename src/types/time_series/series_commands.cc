@@ -12,6 +12,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/time_series/compaction_policy.h"
 
+#include "types/command_parts.h"
 #include "types/time_series/compaction.h"
 #include "types/time_series/range_query.h"
 #include "types/time_series/series_type.h"
@@ -266,8 +267,7 @@ std::optional<Rows> rows_of(CommandContext& context, const RangeQuery& query, Li
   }
   Parsed<Rows> rows = query.run(*series, decode_sample(links.answer().value_or("")));
   if (rows) return *std::move(rows);
-  context.reply.error(rows.error().text);
-  return std::nullopt;
+  return refuse(context, rows.error().text);
 }
 
 template <Direction Order>

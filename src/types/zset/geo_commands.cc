@@ -18,6 +18,7 @@
 #include "quorate/types/zset/geohash.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/zset/sorted_set_range.h"
 #include "types/zset/sorted_set_type.h"
 
@@ -30,9 +31,8 @@ std::optional<Place> place_argument(CommandContext& context, size_t at) {
   if (!latitude) return std::nullopt;
   const Place place{*longitude, *latitude};
   if (is_on_map(place)) return place;
-  context.reply.error(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", place.longitude,
-                                  place.latitude));
-  return std::nullopt;
+  return refuse(context, fmt::format("ERR invalid longitude,latitude pair {:f},{:f}",
+                                     place.longitude, place.latitude));
 }
 
 // Parses a unit, and returns its length in metres.
@@ -42,8 +42,7 @@ std::optional<double> unit_argument(CommandContext& context, size_t at) {
   for (const auto& [name, length_m] : kUnits) {
     if (same_name(context.args[at], name)) return length_m;
   }
-  context.reply.error("ERR unsupported unit provided. please use M, KM, FT, MI");
-  return std::nullopt;
+  return refuse(context, "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 void reply_distance(ReplyWriter& reply, double distance) {

@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/zset/sorted_set_range.h"
 #include "types/zset/sorted_set_type.h"
 
@@ -127,9 +128,8 @@ std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at
   if (!keys) return std::nullopt;
   AlgebraOptions options;
   if (*keys < 1) {
-    context.reply.error("ERR at least 1 input key is needed for '" +
-                        std::string(context.spec.full_name) + "' command");
-    return std::nullopt;
+    return refuse(context, "ERR at least 1 input key is needed for '" +
+                               std::string(context.spec.full_name) + "' command");
   }
   bool known = static_cast<uint64_t>(*keys) < args.size() - at;
   options.keys = known ? static_cast<size_t>(*keys) : 0;
@@ -142,10 +142,7 @@ std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at
       constexpr std::string_view kNegative = "ERR LIMIT can't be negative";
       const auto limit = integer_argument(context, ++at, kNegative);
       if (!limit) return std::nullopt;
-      if (*limit < 0) {
-        context.reply.error(kNegative);
-        return std::nullopt;
-      }
+      if (*limit < 0) return refuse(context, kNegative);
       options.limit = *limit == 0 ? SIZE_MAX : static_cast<size_t>(*limit);
     } else if (result == Result::replied && same_name(args[at], "WITHSCORES")) {
       options.with_scores = true;
@@ -157,8 +154,7 @@ std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at
     }
   }
   if (known) return options;
-  context.reply.error(kSyntaxError);
-  return std::nullopt;
+  return refuse(context, kSyntaxError);
 }
 
 // Opens the keys from the i-th on. REQUIRES: are_sets().

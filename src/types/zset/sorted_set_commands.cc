@@ -16,6 +16,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/named_elements.h"
 #include "types/zset/sorted_set_range.h"
 #include "types/zset/sorted_set_type.h"
@@ -43,8 +44,7 @@ std::optional<AddOptions> add_options(CommandContext& context) {
   } else {
     return options;
   }
-  context.reply.error(error);
-  return std::nullopt;
+  return refuse(context, error);
 }
 
 struct Added {

@@ -9,6 +9,8 @@
 
 #include "quorate/object/score.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -98,8 +100,7 @@ std::optional<SortedSetRange> SortedSetRange::parse(CommandContext& context, By 
       range.highest_score_ = *highest;
       return range;
     }
-    context.reply.error("ERR min or max is not a float");
-    return std::nullopt;
+    return refuse(context, "ERR min or max is not a float");
   }
   auto lowest = parse_member_bound(context.args[first]);
   auto highest = parse_member_bound(context.args[last]);
@@ -108,8 +109,7 @@ std::optional<SortedSetRange> SortedSetRange::parse(CommandContext& context, By 
     range.highest_member_ = *std::move(highest);
     return range;
   }
-  context.reply.error("ERR min or max not valid string range item");
-  return std::nullopt;
+  return refuse(context, "ERR min or max not valid string range item");
 }
 
 RankRange SortedSetRange::in(const SortedSetRef& set) const {

@@ -11,6 +11,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/zset/sorted_set_range.h"
 #include "types/zset/sorted_set_type.h"
 
@@ -56,18 +57,16 @@ std::optional<RangeOptions> range_options(CommandContext& context, const RangeFo
     } else if (may_choose() && same_name(args[at], "BYLEX")) {
       options.by = By::member;
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   if (options.limit && options.limit->second != -1 && options.by == By::rank) {
-    context.reply.error(
+    return refuse(
+        context,
         "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
-    return std::nullopt;
   }
   if (options.with_scores && options.by == By::member) {
-    context.reply.error("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
-    return std::nullopt;
+    return refuse(context, "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
   }
   return options;
 }

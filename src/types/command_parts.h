@@ -17,4 +17,26 @@ inline std::nullopt_t refuse(CommandContext& context, std::string_view error) {
   return std::nullopt;
 }
 
+inline void reply_bulk_or_null(ReplyWriter& reply, std::optional<std::string_view> text) {
+  if (!text) return reply.null();
+  reply.bulk(*text);
+}
+
+inline void reply_integer_or_null(ReplyWriter& reply, std::optional<int64_t> number) {
+  if (!number) return reply.null();
+  reply.integer(*number);
+}
+
+// Begins a map in RESP3. In RESP2 it begins an array, in which each entry is one element.
+inline void reply_map_or_array(ReplyWriter& reply, size_t entries) {
+  if (reply.resp3()) return reply.map(entries);
+  reply.array(entries);
+}
+
+// Writes an entry of a map, with the name as a simple string.
+inline void reply_named_number(ReplyWriter& reply, std::string_view name, uint64_t number) {
+  reply.simple(name);
+  reply.integer(static_cast<int64_t>(number));
+}
+
 }  // namespace quorate::redis

@@ -11,6 +11,8 @@
 #include "quorate/protocol/table/type_ops.h"
 #include "quorate/psync/master/replica_ops.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis {
 
 inline constexpr KeySpec kSketchChanged[] = {{.flags = key_flag::kRw}};
@@ -34,10 +36,7 @@ inline constexpr ReplicaOps kSentWhole{
 // Writes names and numbers into a map whose header has been written.
 inline void reply_named_numbers(
     ReplyWriter& reply, std::initializer_list<std::pair<std::string_view, uint64_t>> fields) {
-  for (const auto& [name, value] : fields) {
-    reply.simple(name);
-    reply.integer(static_cast<int64_t>(value));
-  }
+  for (const auto& [name, value] : fields) reply_named_number(reply, name, value);
 }
 
 }  // namespace quorate::redis

@@ -18,6 +18,7 @@
 #include "types/array/array_arguments.h"
 #include "types/array/array_ref.h"
 #include "types/array/array_type.h"
+#include "types/command_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -163,8 +164,7 @@ void arring_command(CommandContext& context) {
 
 void reply_array_value(ReplyWriter& reply, const ArrayRef& array, uint64_t index) {
   std::string scratch;
-  if (const auto value = array.at(index, scratch)) return reply.bulk(*value);
-  reply.null();
+  reply_bulk_or_null(reply, array.at(index, scratch));
 }
 
 // Writes one reply for each index of the span.

@@ -208,8 +208,7 @@ void reply_array_bits(ReplyWriter& reply, const ArrayRef& array, ArraySpan span,
     }
     return true;
   });
-  if (!result) return reply.null();
-  reply.integer(static_cast<int64_t>(*result));
+  reply_integer_or_null(reply, result);
 }
 
 void arop_command(CommandContext& context) {

@@ -12,6 +12,7 @@
 
 #include "types/bloom/bloom_ref.h"
 #include "types/bloom/bloom_type.h"
+#include "types/command_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -217,11 +218,7 @@ void bf_info_command(CommandContext& context, BloomRef& filter) {
   }
   for (const Field& field : fields) {
     if (has_names) reply.simple(field.name);
-    if (field.value) {
-      reply.integer(static_cast<int64_t>(*field.value));
-    } else {
-      reply.null();
-    }
+    reply_integer_or_null(reply, field.value);
   }
 }
 

@@ -11,6 +11,7 @@
 
 #include "types/count_min/count_min_ref.h"
 #include "types/count_min/count_min_type.h"
+#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -98,13 +99,10 @@ void cms_query_command(CommandContext& context, CountMinRef& sketch) {
 }
 
 void cms_info_command(CommandContext& context, CountMinRef& sketch) {
-  const std::pair<std::string_view, uint64_t> fields[] = {
-      {"width", sketch.width()}, {"depth", sketch.depth()}, {"count", sketch.total()}};
-  context.reply.map(std::size(fields));
-  for (const auto& [name, value] : fields) {
-    context.reply.simple(name);
-    context.reply.integer(static_cast<int64_t>(value));
-  }
+  context.reply.map(3);
+  reply_named_numbers(
+      context.reply,
+      {{"width", sketch.width()}, {"depth", sketch.depth()}, {"count", sketch.total()}});
 }
 
 std::expected<std::vector<int64_t>, std::string_view> sketch_weights(Args args, size_t sources) {
@@ -168,7 +166,6 @@ void cms_merge_command(CommandContext& context, CountMinRef& target) {
 using command_flag::kConstantTime;
 using command_flag::kReadonly;
 
-constexpr Bits kChangesSketch = command_flag::kWrite | command_flag::kDenyOom;
 constexpr std::string_view kOverRows = "O(D) per item, for a sketch of depth D.";
 
 constexpr KeySpec kMergedSketchKeys[] = {
@@ -177,19 +174,19 @@ constexpr KeySpec kMergedSketchKeys[] = {
 };
 
 constexpr CommandSpec kCountMinCommands[] = {
-    CommandSpec("cms.incrby", -4, kChangesSketch, kKeyModified, &with_sketch<cms_incrby_command>,
+    CommandSpec("cms.incrby", -4, kGrowsSketch, kKeyModified, &with_sketch<cms_incrby_command>,
                 "key items(item increment:integer)*", "2.0.0", kOverRows,
                 "Records occurrences of items in a count-min sketch."),
     CommandSpec("cms.info", 2, kReadonly | kConstantTime, kKeyRead, &with_sketch<cms_info_command>,
                 "key", "2.0.0", "O(1)",
                 "Reports a count-min sketch's dimensions and the sum of its counts."),
-    CommandSpec("cms.initbydim", 4, kChangesSketch | kConstantTime, kKeyAppended,
+    CommandSpec("cms.initbydim", 4, kGrowsSketch | kConstantTime, kKeyAppended,
                 &cms_initbydim_command, "key width:integer depth:integer", "2.0.0", "O(1)",
                 "Sets up an empty count-min sketch with a given width and depth."),
-    CommandSpec("cms.initbyprob", 4, kChangesSketch | kConstantTime, kKeyAppended,
+    CommandSpec("cms.initbyprob", 4, kGrowsSketch | kConstantTime, kKeyAppended,
                 &cms_initbyprob_command, "key error:double probability:double", "2.0.0", "O(1)",
                 "Sets up an empty count-min sketch sized for a given error bound."),
-    CommandSpec("cms.merge", -4, kChangesSketch, kMergedSketchKeys, &with_sketch<cms_merge_command>,
+    CommandSpec("cms.merge", -4, kGrowsSketch, kMergedSketchKeys, &with_sketch<cms_merge_command>,
                 "destination:key numkeys:integer source:key* WEIGHTS=weight:integer?*", "2.0.0",
                 "O(C) for C counters in all sketches together.",
                 "Sets a count-min sketch to the weighted sum of others."),

@@ -24,12 +24,7 @@ namespace {
 
 void reply_field(CommandContext& context, HashRef& hash, std::string_view field) {
   std::string scratch;
-  const auto value = hash.get(field, scratch);
-  if (value) {
-    context.reply.bulk(*value);
-  } else {
-    context.reply.null();
-  }
+  reply_bulk_or_null(context.reply, hash.get(field, scratch));
 }
 
 enum class Parts : uint8_t { fields = 1, values = 2, both = 3 };

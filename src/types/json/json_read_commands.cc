@@ -12,6 +12,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/memory/store_compression.h"
 
+#include "types/command_parts.h"
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"
 
@@ -129,11 +130,7 @@ void json_mget_command(CommandContext& context) {
   }
   context.reply.array(context.keys.size());
   for (const object::Key& key : context.keys) {
-    if (const auto& text = texts.at(key.name)) {
-      context.reply.bulk(*text);
-    } else {
-      context.reply.null();
-    }
+    reply_bulk_or_null(context.reply, texts.at(key.name));
   }
 }
 

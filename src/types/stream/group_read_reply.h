@@ -11,6 +11,8 @@
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/protocol/resp/reply_writer.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis {
 
 class GroupReadReply {
@@ -42,11 +44,7 @@ class GroupReadReply {
 
   void finish() {
     if (count_ == 0) return reply_.null_array();
-    if (reply_.resp3()) {
-      reply_.map(count_);
-    } else {
-      reply_.array(count_);
-    }
+    reply_map_or_array(reply_, count_);
     reply_.raw(streams_.view());
   }
 

@@ -298,11 +298,7 @@ void xread_command(CommandContext& context) {
   if (found.empty()) return context.reply.null_array();
   if (options->budget.is_limited()) fit_into(options->budget, context, found);
   const size_t begin = context.reply.buffer().size();
-  if (context.reply.resp3()) {
-    context.reply.map(found.size());
-  } else {
-    context.reply.array(found.size());
-  }
+  reply_map_or_array(context.reply, found.size());
   for (const ReadPart& part : found) {
     // One stream may be named many times.
     if (context.reply.buffer().size() - begin > reply_bytes_max(context.env)) {

@@ -1,6 +1,7 @@
 // XINFO. Source: Redis 7.2 t_stream.c.
 #include <algorithm>
 #include <array>
+#include <concepts>
 #include <optional>
 #include <span>
 #include <string>
@@ -45,7 +46,19 @@ std::optional<StreamRef> existing_stream(CommandContext& context) {
   return refuse(context, "ERR no such key");
 }
 
-void reply_known(ReplyWriter& reply, uint64_t number) {
+// These write an entry of a map.
+void reply_info(ReplyWriter& reply, std::string_view name, std::string_view text) {
+  reply.bulk(name);
+  reply.bulk(text);
+}
+
+void reply_info(ReplyWriter& reply, std::string_view name, std::integral auto number) {
+  reply.bulk(name);
+  reply.integer(static_cast<int64_t>(number));
+}
+
+void reply_known(ReplyWriter& reply, std::string_view name, uint64_t number) {
+  reply.bulk(name);
   if (number == StreamGroupState::kUnknown) return reply.null();
   reply.integer(static_cast<int64_t>(number));
 }
@@ -78,35 +91,24 @@ void reply_edge(ReplyWriter& reply, const StreamRef& stream, Way way) {
 }
 
 void reply_head(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head) {
-  reply.bulk("length");
-  reply.integer(static_cast<int64_t>(stream.length()));
-  reply.bulk("radix-tree-keys");
-  reply.integer(static_cast<int64_t>((stream.length() + 99) / 100));
-  reply.bulk("radix-tree-nodes");
-  reply.integer(static_cast<int64_t>((stream.length() + 99) / 100 + 1));
-  reply.bulk("last-generated-id");
-  reply.bulk(stream_id_text(head.last_id));
-  reply.bulk("max-deleted-entry-id");
-  reply.bulk(stream_id_text(head.max_deleted_id));
-  reply.bulk("entries-added");
-  reply.integer(static_cast<int64_t>(head.entries_added));
-  reply.bulk("recorded-first-entry-id");
-  reply.bulk(stream_id_text(stream.first_id().value_or(StreamId{})));
+  reply_info(reply, "length", stream.length());
+  reply_info(reply, "radix-tree-keys", (stream.length() + 99) / 100);
+  reply_info(reply, "radix-tree-nodes", (stream.length() + 99) / 100 + 1);
+  reply_info(reply, "last-generated-id", stream_id_text(head.last_id));
+  reply_info(reply, "max-deleted-entry-id", stream_id_text(head.max_deleted_id));
+  reply_info(reply, "entries-added", head.entries_added);
+  reply_info(reply, "recorded-first-entry-id",
+             stream_id_text(stream.first_id().value_or(StreamId{})));
 }
 
 void reply_producers(ReplyWriter& reply, StreamProducers producers) {
   const StreamProducers::Stats stats = producers.stats();
-  const std::pair<std::string_view, uint64_t> fields[] = {
-      {"idmp-duration", producers.limits().duration_s},
-      {"idmp-maxsize", producers.limits().records_max},
-      {"pids-tracked", stats.producers},
-      {"iids-tracked", stats.records},
-      {"iids-added", stats.added},
-      {"iids-duplicates", stats.duplicates}};
-  for (const auto& [name, value] : fields) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(value));
-  }
+  reply_info(reply, "idmp-duration", producers.limits().duration_s);
+  reply_info(reply, "idmp-maxsize", producers.limits().records_max);
+  reply_info(reply, "pids-tracked", stats.producers);
+  reply_info(reply, "iids-tracked", stats.records);
+  reply_info(reply, "iids-added", stats.added);
+  reply_info(reply, "iids-duplicates", stats.duplicates);
 }
 
 std::vector<std::pair<std::string, StreamGroupState>> groups_of(const StreamRef& stream) {
@@ -166,18 +168,12 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
     }
   }
   reply.map(8);
-  reply.bulk("name");
-  reply.bulk(name);
-  reply.bulk("last-delivered-id");
-  reply.bulk(stream_id_text(state.last_delivered));
-  reply.bulk("entries-read");
-  reply_known(reply, state.entries_read);
-  reply.bulk("lag");
-  reply_known(reply, lag_of(stream, head, name, state));
-  reply.bulk("pel-count");
-  reply.integer(static_cast<int64_t>(all.size()));
-  reply.bulk("nacked-count");
-  reply.integer(released);
+  reply_info(reply, "name", name);
+  reply_info(reply, "last-delivered-id", stream_id_text(state.last_delivered));
+  reply_known(reply, "entries-read", state.entries_read);
+  reply_known(reply, "lag", lag_of(stream, head, name, state));
+  reply_info(reply, "pel-count", all.size());
+  reply_info(reply, "nacked-count", released);
   reply.bulk("pending");
   reply_deliveries(reply, all, count, true);
   reply.bulk("consumers");
@@ -186,14 +182,11 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   for (const auto& [consumer, seen] : consumers) {
     const Deliveries& own = by_consumer[consumer];
     reply.map(5);
-    reply.bulk("name");
-    reply.bulk(consumer);
-    reply.bulk("seen-time");
-    reply.integer(static_cast<int64_t>(seen.seen_ms));
-    reply.bulk("active-time");
-    reply.integer(seen.active_ms == 0 ? -1 : static_cast<int64_t>(seen.active_ms));
-    reply.bulk("pel-count");
-    reply.integer(static_cast<int64_t>(own.size()));
+    reply_info(reply, "name", consumer);
+    reply_info(reply, "seen-time", seen.seen_ms);
+    reply_info(reply, "active-time",
+               seen.active_ms == 0 ? -1 : static_cast<int64_t>(seen.active_ms));
+    reply_info(reply, "pel-count", own.size());
     reply.bulk("pending");
     reply_deliveries(reply, own, count, false);
   }
@@ -249,8 +242,7 @@ void xinfo_stream_command(CommandContext& context) {
   reply_head(context.reply, *stream, head);
   reply_producers(context.reply, {*stream, context.env.settings()});
   if (whole) return reply_entries_and_groups(context.reply, *stream, head, count);
-  context.reply.bulk("groups");
-  context.reply.integer(static_cast<int64_t>(groups_of(*stream).size()));
+  reply_info(context.reply, "groups", groups_of(*stream).size());
   context.reply.bulk("first-entry");
   reply_edge(context.reply, *stream, Way::forward);
   context.reply.bulk("last-entry");
@@ -265,18 +257,12 @@ void xinfo_groups_command(CommandContext& context) {
   context.reply.array(groups.size());
   for (const auto& [name, state] : groups) {
     context.reply.map(6);
-    context.reply.bulk("name");
-    context.reply.bulk(name);
-    context.reply.bulk("consumers");
-    context.reply.integer(static_cast<int64_t>(consumers_of(*stream, name).size()));
-    context.reply.bulk("pending");
-    context.reply.integer(static_cast<int64_t>(stream->count_deliveries(name)));
-    context.reply.bulk("last-delivered-id");
-    context.reply.bulk(stream_id_text(state.last_delivered));
-    context.reply.bulk("entries-read");
-    reply_known(context.reply, state.entries_read);
-    context.reply.bulk("lag");
-    reply_known(context.reply, lag_of(*stream, head, name, state));
+    reply_info(context.reply, "name", name);
+    reply_info(context.reply, "consumers", consumers_of(*stream, name).size());
+    reply_info(context.reply, "pending", stream->count_deliveries(name));
+    reply_info(context.reply, "last-delivered-id", stream_id_text(state.last_delivered));
+    reply_known(context.reply, "entries-read", state.entries_read);
+    reply_known(context.reply, "lag", lag_of(*stream, head, name, state));
   }
 }
 
@@ -302,14 +288,10 @@ void xinfo_consumers_command(CommandContext& context) {
   context.reply.array(consumers.size());
   for (const auto& [name, state] : consumers) {
     context.reply.map(4);
-    context.reply.bulk("name");
-    context.reply.bulk(name);
-    context.reply.bulk("pending");
-    context.reply.integer(pending[name]);
-    context.reply.bulk("idle");
-    context.reply.integer(since(state.seen_ms));
-    context.reply.bulk("inactive");
-    context.reply.integer(state.active_ms == 0 ? -1 : since(state.active_ms));
+    reply_info(context.reply, "name", name);
+    reply_info(context.reply, "pending", pending[name]);
+    reply_info(context.reply, "idle", since(state.seen_ms));
+    reply_info(context.reply, "inactive", state.active_ms == 0 ? -1 : since(state.active_ms));
   }
 }
 

@@ -294,12 +294,7 @@ void run_operations(CommandContext& context, const std::vector<FieldOperation>& 
   make_room(*string, operations);
   context.reply.array(operations.size());
   for (const FieldOperation& operation : operations) {
-    const auto answer = run_operation(*string, operation);
-    if (answer) {
-      context.reply.integer(*answer);
-    } else {
-      context.reply.null();
-    }
+    reply_integer_or_null(context.reply, run_operation(*string, operation));
   }
 }
 

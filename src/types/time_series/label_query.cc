@@ -8,6 +8,8 @@
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis::series {
 namespace {
 
@@ -111,11 +113,6 @@ void write_head(ReplyWriter& reply, const LabelQuery& query, const Match& match,
   write_labels(reply, selected);
 }
 
-void write_entry_count(ReplyWriter& reply, size_t count) {
-  if (reply.resp3()) return reply.map(count);
-  reply.array(count);
-}
-
 void write_list(ReplyWriter& reply, std::string_view name,
                 const std::vector<std::string_view>& items) {
   reply.map(1);
@@ -149,7 +146,7 @@ void write_groups(ReplyWriter& reply, const LabelQuery& query, const std::vector
   std::map<std::string, std::vector<const Match*>> groups;
   for (const Match& match : matches) groups[value_of_label(match.labels, label)].push_back(&match);
   groups.erase("");
-  write_entry_count(reply, groups.size());
+  reply_map_or_array(reply, groups.size());
   for (const auto& [value, members] : groups) {
     std::vector<std::string_view> sources;
     std::string joined;
@@ -259,7 +256,7 @@ void LabelQuery::write(ReplyWriter& reply, std::vector<Match> matches) const {
   aggregators.reserve(range.aggregators.size());
   for (const Aggregator aggregator : range.aggregators) aggregators.push_back(name_of(aggregator));
   const bool names_aggregators = reply.resp3() && kind != Kind::newest;
-  write_entry_count(reply, matches.size());
+  reply_map_or_array(reply, matches.size());
   for (const Match& match : matches) {
     write_head(reply, *this, match, names_aggregators ? 2 : 1);
     if (names_aggregators) write_list(reply, "aggregators", aggregators);

@@ -8,6 +8,8 @@
 #include "quorate/object/score.h"
 #include "quorate/protocol/table/command_table.h"
 
+#include "types/command_parts.h"
+
 namespace quorate::redis::series {
 namespace {
 
@@ -228,11 +230,7 @@ class BucketRows {
 }  // namespace
 
 void write_labels(ReplyWriter& reply, const Labels& labels) {
-  if (reply.resp3()) {
-    reply.map(labels.size());
-  } else {
-    reply.array(labels.size());
-  }
+  reply_map_or_array(reply, labels.size());
   for (const auto& [name, value] : labels) {
     if (!reply.resp3()) reply.array(2);
     reply.bulk(name);

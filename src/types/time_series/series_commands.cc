@@ -286,18 +286,9 @@ void ts_get_step(CommandContext& context, Links& links) {
     rows->write_one(context.reply);
 }
 
-void write_number(ReplyWriter& reply, std::string_view name, uint64_t number) {
-  reply.simple(name);
-  reply.integer(static_cast<int64_t>(number));
-}
-
 void write_rules(ReplyWriter& reply, const std::vector<Rule>& rules) {
   reply.simple("rules");
-  if (reply.resp3()) {
-    reply.map(rules.size());
-  } else {
-    reply.array(rules.size());
-  }
+  reply_map_or_array(reply, rules.size());
   for (const Rule& rule : rules) {
     if (!reply.resp3()) reply.array(4);
     reply.bulk(rule.destination);
@@ -327,10 +318,10 @@ void write_chunks(ReplyWriter& reply, const std::vector<SeriesRef::Extent>& chun
   reply.array(chunks.size());
   for (const SeriesRef::Extent& chunk : chunks) {
     reply.map(5);
-    write_number(reply, "startTimestamp", chunk.span.from);
-    write_number(reply, "endTimestamp", chunk.span.to);
-    write_number(reply, "samples", chunk.count);
-    write_number(reply, "size", chunk.bytes);
+    reply_named_number(reply, "startTimestamp", chunk.span.from);
+    reply_named_number(reply, "endTimestamp", chunk.span.to);
+    reply_named_number(reply, "samples", chunk.count);
+    reply_named_number(reply, "size", chunk.bytes);
     reply.simple("bytesPerSample");
     reply.double_(static_cast<double>(chunk.bytes) / std::max(chunk.count, 1u));
   }
@@ -346,14 +337,14 @@ void ts_info_step(CommandContext& context, Links& links) {
   const std::vector<SeriesRef::Extent> extents = series->extents(), chunks = shown_chunks(extents);
   ReplyWriter& reply = context.reply;
   reply.map(debugs ? 16 : 14);
-  write_number(reply, "totalSamples", series->count(extents, retained));
-  write_number(reply, "memoryUsage", series->memory_bytes());
-  write_number(reply, "firstTimestamp",
-               series->first_in(retained, Direction::forward).value_or(Sample()).time);
-  write_number(reply, "lastTimestamp", series->newest().value_or(Sample()).time);
-  write_number(reply, "retentionTime", root.retention_ms);
-  write_number(reply, "chunkCount", chunks.size());
-  write_number(reply, "chunkSize", root.chunk_bytes);
+  reply_named_number(reply, "totalSamples", series->count(extents, retained));
+  reply_named_number(reply, "memoryUsage", series->memory_bytes());
+  reply_named_number(reply, "firstTimestamp",
+                     series->first_in(retained, Direction::forward).value_or(Sample()).time);
+  reply_named_number(reply, "lastTimestamp", series->newest().value_or(Sample()).time);
+  reply_named_number(reply, "retentionTime", root.retention_ms);
+  reply_named_number(reply, "chunkCount", chunks.size());
+  reply_named_number(reply, "chunkSize", root.chunk_bytes);
   reply.simple("chunkType");
   reply.simple(root.is_compressed ? "compressed" : "uncompressed");
   reply.simple("duplicatePolicy");
@@ -365,13 +356,9 @@ void ts_info_step(CommandContext& context, Links& links) {
   reply.simple("labels");
   write_labels(reply, series->labels());
   reply.simple("sourceKey");
-  if (root.source) {
-    reply.bulk(*root.source);
-  } else {
-    reply.null();
-  }
+  reply_bulk_or_null(reply, root.source);
   write_rules(reply, root.rules);
-  write_number(reply, "ignoreMaxTimeDiff", root.ignored_time_ms);
+  reply_named_number(reply, "ignoreMaxTimeDiff", root.ignored_time_ms);
   reply.simple("ignoreMaxValDiff");
   reply.double_(root.ignored_difference);
   if (!debugs) return;

@@ -10,6 +10,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/command_parts.h"
 #include "types/sketch_type.h"
 #include "types/top_k/top_k_ref.h"
 #include "types/top_k/top_k_type.h"
@@ -81,11 +82,7 @@ bool add_top_items(CommandContext& context, TopKRef& sketch,
   if (refuses_work(context, {increments.size(), probes, written_bytes})) return false;
   context.reply.array(increments.size() + more);
   for (const auto& [item, amount] : increments) {
-    if (const auto expelled = sketch.add(item, amount, context.env.random())) {
-      context.reply.bulk(*expelled);
-    } else {
-      context.reply.null();
-    }
+    reply_bulk_or_null(context.reply, sketch.add(item, amount, context.env.random()));
   }
   sketch.flush();
   return true;

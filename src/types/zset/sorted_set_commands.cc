@@ -213,15 +213,14 @@ void zcard_command(CommandContext& context) {
   }
 }
 
+void reply_score(ReplyWriter& reply, std::optional<double> score) {
+  if (!score) return reply.null();
+  reply.double_(*score);
+}
+
 void zscore_command(CommandContext& context) {
   auto set = read_as<SortedSetRef>(context);
-  if (!set) return;
-  const auto score = set->score(context.args[2]);
-  if (score) {
-    context.reply.double_(*score);
-  } else {
-    context.reply.null();
-  }
+  if (set) reply_score(context.reply, set->score(context.args[2]));
 }
 
 void zmscore_command(CommandContext& context) {
@@ -229,12 +228,7 @@ void zmscore_command(CommandContext& context) {
   if (!set) return;
   context.reply.array(context.args.size() - 2);
   for (const std::string_view member : context.args.subspan(2)) {
-    const auto score = set->score(member);
-    if (score) {
-      context.reply.double_(*score);
-    } else {
-      context.reply.null();
-    }
+    reply_score(context.reply, set->score(member));
   }
 }
 

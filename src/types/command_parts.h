@@ -1,4 +1,4 @@
-// What the commands of several types share in parsing arguments and writing replies.
+// What the commands of several types share: parts of their parsers and replies, and whole handlers.
 // Thread: the shard's.
 #pragma once
 
@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "quorate/engine/command_context.h"
+#include "quorate/engine/read_key.h"
 
 namespace quorate::redis {
 
@@ -37,6 +38,25 @@ inline void reply_map_or_array(ReplyWriter& reply, size_t entries) {
 inline void reply_named_number(ReplyWriter& reply, std::string_view name, uint64_t number) {
   reply.simple(name);
   reply.integer(static_cast<int64_t>(number));
+}
+
+// Runs LLEN, SCARD, ZCARD or VCARD.
+template <class Ref>
+void size_command(CommandContext& context) {
+  const auto collection = read_as<Ref>(context);
+  if (collection) context.reply.integer(static_cast<int64_t>(collection->size()));
+}
+
+// Runs HDEL, SREM or ZREM.
+template <class Ref>
+void remove_command(CommandContext& context) {
+  auto collection = open_as<Ref>(context);
+  if (!collection) return;
+  int64_t removed = 0;
+  for (const std::string_view name : context.args.subspan(2)) {
+    removed += collection->remove(name) ? 1 : 0;
+  }
+  context.reply.integer(removed);
 }
 
 }  // namespace quorate::redis

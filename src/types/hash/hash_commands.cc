@@ -316,16 +316,6 @@ void hsetnx_command(CommandContext& context) {
   context.reply.integer(absent ? 1 : 0);
 }
 
-void hdel_command(CommandContext& context) {
-  auto hash = open_as<HashRef>(context);
-  if (!hash) return;
-  int64_t removed = 0;
-  for (const std::string_view field : context.args.subspan(2)) {
-    removed += hash->remove(field) ? 1 : 0;
-  }
-  context.reply.integer(removed);
-}
-
 void hincrby_command(CommandContext& context) {
   const auto amount = integer_argument(context, 3);
   if (!amount) return;
@@ -463,8 +453,9 @@ constexpr HistoryEntry kHdelHistory[] = {{"2.4.0", "One call can erase several f
 constexpr HistoryEntry kHsetHistory[] = {{"4.0.0", "One call can write several fields."}};
 
 constexpr CommandSpec kHashCommands[] = {
-    CommandSpec("hdel", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &hdel_command,
-                "key field*", "2.0.0", "O(F) B+ tree deletions for F given fields.",
+    CommandSpec("hdel", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom,
+                &remove_command<HashRef>, "key field*", "2.0.0",
+                "O(F) B+ tree deletions for F given fields.",
                 "Erases fields of a hash and returns how many existed.", {.history = kHdelHistory}),
     CommandSpec("hexists", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyExamined,
                 &hexists_command, "key field", "2.0.0", "O(1)", "Tests a hash for one field."),

@@ -317,12 +317,6 @@ void brpoplpush_command(CommandContext& context) {
   if (timeout_argument(context, 3)) move_value(context, End::back, End::front);
 }
 
-void llen_command(CommandContext& context) {
-  if (const auto list = read_as<ListRef>(context)) {
-    context.reply.integer(static_cast<int64_t>(list->size()));
-  }
-}
-
 void lindex_command(CommandContext& context) {
   const auto list = read_as<ListRef>(context);
   if (!list) return;
@@ -489,8 +483,8 @@ constexpr CommandSpec kListCommands[] = {
                 "key where<BEFORE|AFTER> pivot element", "2.2.0",
                 "O(P+log(N)) for a pivot at position P in a list of length N.",
                 "Places a new element next to the first occurrence of a pivot in a list."),
-    CommandSpec("llen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &llen_command, "key",
-                "1.0.0", "O(1)", "Counts a list's elements."),
+    CommandSpec("llen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &size_command<ListRef>,
+                "key", "1.0.0", "O(1)", "Counts a list's elements."),
     CommandSpec("lmove", 5, kWrite | kDenyOom | kConstantTime, kKeysMoved, &lmove_command,
                 "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT>", "6.2.0",
                 "O(1)",

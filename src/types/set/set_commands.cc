@@ -12,6 +12,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/set/set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/named_elements.h"
 #include "types/set/set_type.h"
 
@@ -39,7 +40,7 @@ void visit_members(const SetRef& set, Visit&& visit) {
   set.visit([&](std::string_view member, std::string_view, uint64_t) { return visit(member); });
 }
 
-Members intersection(std::vector<SetRef>& sets, size_t limit = SIZE_MAX) {
+Members intersection(std::vector<SetRef>& sets, size_t limit) {
   Members common;
   const SetRef& smallest = *std::ranges::min_element(sets, {}, &SetRef::size);
   visit_members(smallest, [&](std::string_view member) {
@@ -50,7 +51,7 @@ Members intersection(std::vector<SetRef>& sets, size_t limit = SIZE_MAX) {
   return common;
 }
 
-Members union_up_to(std::vector<SetRef>& sets, size_t limit) {
+Members set_union(std::vector<SetRef>& sets, size_t limit) {
   boost::unordered_flat_set<std::string_view> all;
   for (const SetRef& set : sets) {
     if (all.size() == limit) break;
@@ -62,7 +63,7 @@ Members union_up_to(std::vector<SetRef>& sets, size_t limit) {
   return {all.begin(), all.end()};
 }
 
-Members difference_up_to(std::vector<SetRef>& sets, size_t limit) {
+Members difference(std::vector<SetRef>& sets, size_t limit) {
   Members left;
   visit_members(sets[0], [&](std::string_view member) {
     const auto has = [&](SetRef& set) { return &set != sets.data() && set.has(member); };
@@ -77,17 +78,17 @@ void reply_members(ReplyWriter& reply, const Members& members) {
   for (const std::string_view member : members) reply.bulk(member);
 }
 
-template <class Combine>
-void reply_combined(CommandContext& context, Combine&& combine) {
-  if (auto sets = read_sets(context, 0)) reply_members(context.reply, combine(*sets));
+using CombineSets = Members (&)(std::vector<SetRef>& sets, size_t limit);
+
+void reply_combined(CommandContext& context, CombineSets combine) {
+  if (auto sets = read_sets(context, 0)) reply_members(context.reply, combine(*sets, SIZE_MAX));
 }
 
 // Combines the sets of the other keys, and stores the result in the first key.
-template <class Combine>
-void store_combined(CommandContext& context, Combine&& combine) {
+void store_combined(CommandContext& context, CombineSets combine) {
   auto sets = read_sets(context, 1);
   if (!sets) return;
-  const Members members = combine(*sets);
+  const Members members = combine(*sets, SIZE_MAX);
   // The target may be a source.
   const std::vector<std::string> copies(members.begin(), members.end());
   coordinator::KeyRef key = context.open(0);
@@ -97,15 +98,10 @@ void store_combined(CommandContext& context, Combine&& combine) {
   context.reply.integer(static_cast<int64_t>(copies.size()));
 }
 
-Members intersect_all(std::vector<SetRef>& sets) { return intersection(sets); }
-Members set_union(std::vector<SetRef>& sets) { return union_up_to(sets, SIZE_MAX); }
-Members difference(std::vector<SetRef>& sets) { return difference_up_to(sets, SIZE_MAX); }
-
 enum class Approx : uint8_t { refused, accepted };
 
 // numkeys key [key …] [APPROX] [LIMIT limit]. The count is exact even with APPROX.
-void count_combined(CommandContext& context, Members (*combine)(std::vector<SetRef>&, size_t),
-                    Approx approx = Approx::refused) {
+void count_combined(CommandContext& context, CombineSets combine, Approx approx = Approx::refused) {
   const auto keys = key_count_argument(context, 1);
   if (!keys) return;
   const Args args = context.args;
@@ -135,22 +131,6 @@ void sadd_command(CommandContext& context) {
   int64_t fresh = 0;
   for (const std::string_view member : context.args.subspan(2)) fresh += set->add(member) ? 1 : 0;
   context.reply.integer(fresh);
-}
-
-void srem_command(CommandContext& context) {
-  auto set = open_as<SetRef>(context);
-  if (!set) return;
-  int64_t removed = 0;
-  for (const std::string_view member : context.args.subspan(2)) {
-    removed += set->remove(member) ? 1 : 0;
-  }
-  context.reply.integer(removed);
-}
-
-void scard_command(CommandContext& context) {
-  if (const auto set = read_as<SetRef>(context)) {
-    context.reply.integer(static_cast<int64_t>(set->size()));
-  }
 }
 
 void sismember_command(CommandContext& context) {
@@ -223,17 +203,17 @@ void spop_command(CommandContext& context) {
 void srandmember_command(CommandContext& context) { reply_random(context, kSetElements); }
 void sscan_command(CommandContext& context) { reply_scan(context, kSetElements); }
 
-void sinter_command(CommandContext& context) { reply_combined(context, intersect_all); }
+void sinter_command(CommandContext& context) { reply_combined(context, intersection); }
 void sunion_command(CommandContext& context) { reply_combined(context, set_union); }
 void sdiff_command(CommandContext& context) { reply_combined(context, difference); }
-void sinterstore_command(CommandContext& context) { store_combined(context, intersect_all); }
+void sinterstore_command(CommandContext& context) { store_combined(context, intersection); }
 void sunionstore_command(CommandContext& context) { store_combined(context, set_union); }
 void sdiffstore_command(CommandContext& context) { store_combined(context, difference); }
 void sintercard_command(CommandContext& context) { count_combined(context, intersection); }
-void sdiffcard_command(CommandContext& context) { count_combined(context, difference_up_to); }
+void sdiffcard_command(CommandContext& context) { count_combined(context, difference); }
 
 void sunioncard_command(CommandContext& context) {
-  count_combined(context, union_up_to, Approx::accepted);
+  count_combined(context, set_union, Approx::accepted);
 }
 
 // ---- the table's entries
@@ -269,8 +249,8 @@ constexpr CommandSpec kSetCommands[] = {
         "sadd", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime | kNamesElement,
         kKeyAppended, &sadd_command, "key member*", "1.0.0", "O(1) B+ tree insertions per member.",
         "Inserts members into a set and returns how many were new.", {.history = kMembersHistory}),
-    CommandSpec("scard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &scard_command, "key",
-                "1.0.0", "O(1)", "Reports a set's cardinality."),
+    CommandSpec("scard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &size_command<SetRef>,
+                "key", "1.0.0", "O(1)", "Reports a set's cardinality."),
     CommandSpec("sdiff", -2, kReadonly, kKeysRead, &sdiff_command, "key*", "1.0.0",
                 "O(F*K) lookups for K sets, the first of which has F members.",
                 "Lists the members of the first set that are in none of the others.",
@@ -311,8 +291,9 @@ constexpr CommandSpec kSetCommands[] = {
                 "key count:integer?@2.6.0", "1.0.0", "O(M) lookups for a sample of M members.",
                 "Samples a set at random, allowing repeats if the count is negative.",
                 {.tips = kNondeterministicTips, .history = kSrandmemberHistory}),
-    CommandSpec("srem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &srem_command,
-                "key member*", "1.0.0", "O(M) B+ tree deletions for M given members.",
+    CommandSpec("srem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom,
+                &remove_command<SetRef>, "key member*", "1.0.0",
+                "O(M) B+ tree deletions for M given members.",
                 "Takes the given members out of a set and returns how many it had.",
                 {.history = kMembersHistory}),
     CommandSpec("sscan", -3, kReadonly | kConstantTime, kKeyRead, &sscan_command,

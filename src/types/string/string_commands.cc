@@ -61,16 +61,17 @@ std::optional<bool> allows(CommandContext& context, const SetOptions& options, c
   return true;
 }
 
+// Returns 0 if the options have no time, and nothing after writing an error reply.
+std::optional<uint64_t> expiry_option(CommandContext& context, const SetOptions& options) {
+  if (options.time_argument == 0) return 0;
+  return positive_expiry_argument(context, options.time_argument, options.time_form());
+}
+
 void set_with_options(CommandContext& context) {
   const auto options = parse_set_options(context.args);
   if (!options) return context.reply.error(kSyntaxError);
-  uint64_t expiry_ms = 0;
-  if (options->time_argument != 0) {
-    const auto moment =
-        positive_expiry_argument(context, options->time_argument, options->time_form());
-    if (!moment) return;
-    expiry_ms = *moment;
-  }
+  auto expiry_ms = expiry_option(context, *options);
+  if (!expiry_ms) return;
   KeyRef key = options->get ? read_key(context, 0) : context.open(0);
   const bool reads = options->get || options->condition == SetOptions::Condition::if_matching;
   if (reads && !is_of(context, key, storage::ElementType::string)) return;
@@ -79,8 +80,8 @@ void set_with_options(CommandContext& context) {
   if (options->get) reply_value(context, key);
   if (*allowed) {
     if (options->expiry == SetOptions::Expiry::keep && key.exists) expiry_ms = key.expiry_ms();
-    if (expiry_ms == 0 || expiry_ms > context.due_ms()) {
-      context.space.put(key, context.args[2], expiry_ms);
+    if (*expiry_ms == 0 || *expiry_ms > context.due_ms()) {
+      context.space.put(key, context.args[2], *expiry_ms);
     } else if (key.exists) {
       context.space.remove(key);
       context.events.set_event("del");
@@ -161,8 +162,7 @@ void getex_command(CommandContext& context) {
     if (persist && key.expiry_ms() != 0) context.space.set_expiry(key, 0);
     return;
   }
-  const auto expiry_ms =
-      positive_expiry_argument(context, options->time_argument, options->time_form());
+  const auto expiry_ms = expiry_option(context, *options);
   if (!expiry_ms) return;
   reply_value(context, key);
   if (*expiry_ms <= context.due_ms()) {
@@ -233,13 +233,8 @@ void msetex_command(CommandContext& context) {
   if (!options || options->get || options->condition == Condition::if_matching) {
     return context.reply.error(kSyntaxError);
   }
-  uint64_t expiry_ms = 0;
-  if (options->time_argument != 0) {
-    const auto moment =
-        positive_expiry_argument(context, options->time_argument, options->time_form());
-    if (!moment) return;
-    expiry_ms = *moment;
-  }
+  const auto expiry_ms = expiry_option(context, *options);
+  if (!expiry_ms) return;
   const bool keeps = options->expiry == SetOptions::Expiry::keep;
   for (size_t i = 0; i < context.keys.size() && options->condition != Condition::always; ++i) {
     const bool wanted = options->condition == Condition::if_present;
@@ -250,12 +245,12 @@ void msetex_command(CommandContext& context) {
     if (context.is_away(i)) {
       std::vector<std::string> set{"set", std::string(context.keys[i].name), std::string(value)};
       if (keeps) set.emplace_back("KEEPTTL");
-      if (expiry_ms != 0) set.insert(set.end(), {"PXAT", std::to_string(expiry_ms)});
+      if (*expiry_ms != 0) set.insert(set.end(), {"PXAT", std::to_string(*expiry_ms)});
       context.then(std::move(set));
       continue;
     }
     KeyRef key = context.open(i);
-    context.space.put(key, value, keeps && key.exists ? key.expiry_ms() : expiry_ms);
+    context.space.put(key, value, keeps && key.exists ? key.expiry_ms() : *expiry_ms);
   }
   context.reply.integer(1);
 }

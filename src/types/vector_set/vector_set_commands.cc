@@ -14,6 +14,7 @@
 #include "quorate/types/vector_set/vector_argument.h"
 #include "quorate/types/vector_set/vector_set_ref.h"
 
+#include "types/command_parts.h"
 #include "types/vector_set/vector_set_type.h"
 
 namespace quorate::redis {
@@ -136,11 +137,6 @@ void vismember_command(CommandContext& context) {
     context.reply.boolean(set->find(context.args[2]).has_value());
 }
 
-void vcard_command(CommandContext& context) {
-  if (const auto set = read_as<VectorSetRef>(context))
-    context.reply.integer(static_cast<int64_t>(set->size()));
-}
-
 void vdim_command(CommandContext& context) {
   const auto set = read_as<VectorSetRef>(context);
   if (!set) return;
@@ -254,7 +250,8 @@ constexpr CommandSpec kVectorSetCommands[] = {
                 "SETATTR=attributes? M=numlinks:integer?",
                 "8.0.0", kByName, "Stores a vector under a name in a vector set."),
     CommandSpec("vcard", 2, kReadsVectorsFast | command_flag::kConstantTime, kKeyRead,
-                vcard_command, "key", "8.0.0", "O(1)", "Counts the elements of a vector set."),
+                &size_command<VectorSetRef>, "key", "8.0.0", "O(1)",
+                "Counts the elements of a vector set."),
     CommandSpec("vdim", 2, kReadsVectorsFast | command_flag::kConstantTime, kKeyRead, vdim_command,
                 "key", "8.0.0", "O(1)", "Tells how many components the vectors of a set have."),
     CommandSpec("vemb", -3, kReadsVectorsFast, kKeyRead, vemb_command, "key element RAW?", "8.0.0",

@@ -197,22 +197,6 @@ void zincrby_command(CommandContext& context) {
   add_scored_members(context, *options);
 }
 
-void zrem_command(CommandContext& context) {
-  auto set = open_as<SortedSetRef>(context);
-  if (!set) return;
-  int64_t removed = 0;
-  for (const std::string_view member : context.args.subspan(2)) {
-    removed += set->remove(member) ? 1 : 0;
-  }
-  context.reply.integer(removed);
-}
-
-void zcard_command(CommandContext& context) {
-  if (const auto set = read_as<SortedSetRef>(context)) {
-    context.reply.integer(static_cast<int64_t>(set->size()));
-  }
-}
-
 void reply_score(ReplyWriter& reply, std::optional<double> score) {
   if (!score) return reply.null();
   reply.double_(*score);
@@ -295,8 +279,9 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "1.2.0", "O(M*log(N)) to write M members to a sorted set of size N.",
                 "Writes members with their scores to a sorted set, under optional conditions.",
                 {.history = kZaddHistory}),
-    CommandSpec("zcard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &zcard_command, "key",
-                "1.2.0", "O(1)", "Reports a sorted set's cardinality."),
+    CommandSpec("zcard", 2, kReadonly | kFast | kConstantTime, kKeyExamined,
+                &size_command<SortedSetRef>, "key", "1.2.0", "O(1)",
+                "Reports a sorted set's cardinality."),
     CommandSpec("zincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &zincrby_command,
                 "key increment:integer member", "1.2.0", "O(log(N)) for a sorted set of size N.",
                 "Adds an amount to a member's score, treating a missing member's as 0."),
@@ -320,8 +305,9 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "key member WITHSCORE?", "2.0.0", "O(log(N))",
                 "Reports a member's rank, where the lowest score has rank 0.",
                 {.history = kRankHistory}),
-    CommandSpec("zrem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &zrem_command,
-                "key member*", "1.2.0", "O(M*log(N)) to erase M of a sorted set's N members.",
+    CommandSpec("zrem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom,
+                &remove_command<SortedSetRef>, "key member*", "1.2.0",
+                "O(M*log(N)) to erase M of a sorted set's N members.",
                 "Takes the given members out of a sorted set and returns how many it had.",
                 {.history = kZremHistory}),
     CommandSpec("zrevrank", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zrevrank_command,

@@ -17,7 +17,6 @@
 
 namespace quorate::redis {
 namespace {
-namespace {
 
 using Way = SortedSetRef::Way;
 using By = SortedSetRange::By;
@@ -140,8 +139,6 @@ void remove_range(CommandContext& context, By by) {
   }
   context.reply.integer(static_cast<int64_t>(range.count));
 }
-
-}  // namespace
 
 void zrange_command(CommandContext& context) { range_command(context, {}); }
 void zrangestore_command(CommandContext& context) {

@@ -9,12 +9,22 @@
 
 #include "quorate/engine/command_context.h"
 #include "quorate/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
 
 // Writes an error reply for a function that returns an optional.
 inline std::nullopt_t refuse(CommandContext& context, std::string_view error) {
   context.reply.error(error);
+  return std::nullopt;
+}
+
+// Returns the position of the word among the names, as a value of the enum with the same order.
+template <class Enum, size_t N>
+std::optional<Enum> keyword_among(std::string_view word, const std::string_view (&names)[N]) {
+  for (size_t i = 0; i < N; ++i) {
+    if (same_name(word, names[i])) return static_cast<Enum>(i);
+  }
   return std::nullopt;
 }
 

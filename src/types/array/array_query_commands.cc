@@ -34,15 +34,6 @@ void reply_array_item(ReplyWriter& reply, uint64_t index, std::string_view value
   reply.bulk(value);
 }
 
-// Returns the position of the word among the names, as a value of the enum with the same order.
-template <class Enum, size_t N>
-std::optional<Enum> array_keyword(std::string_view word, const std::string_view (&names)[N]) {
-  for (size_t i = 0; i < N; ++i) {
-    if (same_name(word, names[i])) return static_cast<Enum>(i);
-  }
-  return std::nullopt;
-}
-
 void arscan_command(CommandContext& context) {
   const Args args = context.args;
   const auto span = array_span_argument(context, 2);
@@ -83,7 +74,7 @@ std::optional<ArrayGrepOptions> array_grep_options(CommandContext& context, Arra
   for (size_t at = 4; at < args.size(); ++at) {
     const std::string_view word = args[at];
     const bool has_value = at + 1 < args.size();
-    if (const auto kind = array_keyword<ArrayFilter::Kind>(word, kKinds); kind && has_value) {
+    if (const auto kind = keyword_among<ArrayFilter::Kind>(word, kKinds); kind && has_value) {
       if (const auto added = filter.add(*kind, args[++at]); !added)
         return refuse(context, added.error());
     } else if (same_name(word, "LIMIT") && has_value) {
@@ -216,7 +207,7 @@ void arop_command(CommandContext& context) {
   const Args args = context.args;
   const auto span = array_span_argument(context, 2);
   if (!span) return;
-  const auto operation = array_keyword<ArrayOperation>(args[4], kNames);
+  const auto operation = keyword_among<ArrayOperation>(args[4], kNames);
   if (!operation) return context.reply.error("ERR unknown operation");
   if (*operation == ArrayOperation::match) {
     if (args.size() != 6) return context.reply.error("ERR MATCH requires a value argument");

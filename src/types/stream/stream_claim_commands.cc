@@ -293,7 +293,7 @@ void xautoclaim_command(CommandContext& context) {
 }
 
 struct Nack {
-  size_t first_id = 0, end_id = 0;     // indexes of arguments
+  Args ids = {};
   std::optional<uint64_t> deliveries;  // This replaces the count.
   bool is_silent = false;              // The last delivery does not count.
   bool force = false;
@@ -313,10 +313,10 @@ std::expected<Nack, std::string> parse_nack(Args args) {
     } else if (same_name(args[at], "IDS") && more) {
       const auto count = object::parse_integer(args[++at]);
       if (!count || *count < 1) return std::unexpected("ERR numids must be a positive integer");
-      nack.first_id = at + 1;
+      const size_t first = at + 1;
       at += static_cast<size_t>(*count);
       if (at >= args.size()) return std::unexpected("ERR number of IDs doesn't match numids");
-      nack.end_id = at + 1;
+      nack.ids = args.subspan(first, static_cast<size_t>(*count));
     } else if (same_name(args[at], "RETRYCOUNT") && more) {
       const auto count = object::parse_integer(args[++at]);
       if (!count) return std::unexpected(std::string(kNotAnInteger));
@@ -326,7 +326,7 @@ std::expected<Nack, std::string> parse_nack(Args args) {
       return std::unexpected("ERR Unrecognized XNACK option '" + std::string(args[at]) + "'");
     }
   }
-  if (nack.first_id == 0) return std::unexpected("ERR syntax error, expected IDS keyword");
+  if (nack.ids.empty()) return std::unexpected("ERR syntax error, expected IDS keyword");
   return nack;
 }
 
@@ -335,14 +335,10 @@ void xnack_command(CommandContext& context) {
   if (!stream) return;
   const auto nack = parse_nack(context.args);
   if (!nack) return context.reply.error(nack.error());
-  std::vector<StreamId> ids;
-  for (size_t at = nack->first_id; at < nack->end_id; ++at) {
-    const auto id = stream_id_argument(context, at);
-    if (!id) return;
-    ids.push_back(*id);
-  }
+  const auto ids = stream_id_arguments(context, nack->ids);
+  if (!ids) return;
   int64_t released = 0;
-  for (const StreamId id : ids) {
+  for (const StreamId id : *ids) {
     const auto delivery = stream->delivery(context.args[2], id);
     if (!delivery && (!nack->force || !stream->contains(id))) continue;
     uint64_t deliveries = delivery ? delivery->deliveries : 0;

@@ -45,17 +45,6 @@ std::optional<DeleteOptions> delete_options(CommandContext& context, size_t at) 
   return options;
 }
 
-// Returns nothing after writing an error reply.
-std::optional<std::vector<StreamId>> ids_to_delete(CommandContext& context, Args texts) {
-  std::vector<StreamId> ids;
-  for (const std::string_view text : texts) {
-    const auto id = parse_stream_id(text);
-    if (!id) return refuse(context, kBadStreamId);
-    ids.push_back(*id);
-  }
-  return ids;
-}
-
 void note_deleted(StreamRef& stream, StreamId highest) {
   if (highest == StreamId{}) return;
   StreamHead head = stream.head();
@@ -65,7 +54,7 @@ void note_deleted(StreamRef& stream, StreamId highest) {
 }
 
 void xdel_command(CommandContext& context) {
-  const auto ids = ids_to_delete(context, context.args.subspan(2));
+  const auto ids = stream_id_arguments(context, context.args.subspan(2));
   auto stream = ids ? open_as<StreamRef>(context) : std::nullopt;
   if (!stream) return;
   int64_t removed = 0;
@@ -92,7 +81,7 @@ void delete_entries(CommandContext& context, std::optional<std::string_view> gro
     for (size_t i = 0; i < options->ids.size(); ++i) reply(Deletion::not_found);
     return;
   }
-  const auto ids = ids_to_delete(context, options->ids);
+  const auto ids = stream_id_arguments(context, options->ids);
   if (!ids) return;
   StreamReferences references(*stream, options->policy);
   StreamId highest;

@@ -11,6 +11,7 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_packed.h"
+#include "quorate/runtime/words.h"
 #include "quorate/session/internal/propagated_command.h"
 
 #include "types/command_parts.h"
@@ -22,12 +23,6 @@ namespace {
 constexpr uint64_t kRoughNodes = 100;
 // The highest default, and the default without a node size.
 constexpr uint64_t kRoughLimitMax = 1'000'000, kRoughLimitMin = 10'000;
-
-bool parse_part(std::string_view text, uint64_t& part) {
-  const char* const end = text.data() + text.size();
-  const auto [stop, problem] = std::from_chars(text.data(), end, part);
-  return problem == std::errc() && stop == end && !text.empty();
-}
 
 std::optional<int64_t> not_negative(CommandContext& context, size_t index, std::string_view error) {
   const auto value = integer_argument(context, index);
@@ -78,16 +73,28 @@ std::string take_idempotency(Args words, TrimOptions& options) {
 
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence_unless_given) {
   const size_t dash = text.find('-');
-  StreamId id{0, sequence_unless_given};
-  if (!parse_part(text.substr(0, dash), id.ms)) return std::nullopt;
-  if (dash == std::string_view::npos) return id;
-  return parse_part(text.substr(dash + 1), id.sequence) ? std::optional(id) : std::nullopt;
+  const auto ms = runtime::number_in(text.substr(0, dash));
+  if (!ms) return std::nullopt;
+  if (dash == std::string_view::npos) return StreamId{*ms, sequence_unless_given};
+  const auto sequence = runtime::number_in(text.substr(dash + 1));
+  if (!sequence) return std::nullopt;
+  return StreamId{*ms, *sequence};
 }
 
 std::optional<StreamId> stream_id_argument(CommandContext& context, size_t index) {
   const auto id = parse_stream_id(context.args[index]);
   if (!id) context.reply.error(kBadStreamId);
   return id;
+}
+
+std::optional<std::vector<StreamId>> stream_id_arguments(CommandContext& context, Args texts) {
+  std::vector<StreamId> ids;
+  for (const std::string_view text : texts) {
+    const auto id = parse_stream_id(text);
+    if (!id) return refuse(context, kBadStreamId);
+    ids.push_back(*id);
+  }
+  return ids;
 }
 
 std::optional<StreamRange> stream_range_arguments(CommandContext& context, size_t from, size_t to) {

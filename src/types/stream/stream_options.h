@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/engine/command_context.h"
 #include "quorate/engine/engine_settings.h"
@@ -24,6 +25,7 @@ inline constexpr std::string_view kBadStreamId =
 // Parses "ms" or "ms-sequence". Returns nothing if the text is not an id.
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence_unless_given = 0);
 std::optional<StreamId> stream_id_argument(CommandContext& context, size_t index);
+std::optional<std::vector<StreamId>> stream_id_arguments(CommandContext& context, Args texts);
 
 // An inclusive range of entries. In a command, "-" and "+" are the lowest and highest ids, and
 // "(id" is an exclusive bound.

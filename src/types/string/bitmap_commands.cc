@@ -141,6 +141,7 @@ std::optional<std::string> fold_sources(CommandContext& context, const BitOperat
 // ---- BITFIELD
 
 enum class Overflow : uint8_t { wrap, saturate, fail };
+constexpr std::string_view kOverflowNames[] = {"WRAP", "SAT", "FAIL"};
 
 struct FieldOperation {
   enum class Kind : uint8_t { get, set, increase };
@@ -188,13 +189,6 @@ std::optional<uint64_t> changed_field(const FieldOperation& operation, int64_t b
   }
   const int64_t most = std::numeric_limits<int64_t>::max() >> (64 - operation.bits);
   return fitting_sum<int64_t>(start, more, -most - 1, most, operation.overflow);
-}
-
-std::optional<Overflow> overflow_named(std::string_view name) {
-  if (same_name(name, "WRAP")) return Overflow::wrap;
-  if (same_name(name, "SAT")) return Overflow::saturate;
-  if (same_name(name, "FAIL")) return Overflow::fail;
-  return std::nullopt;
 }
 
 // Parses a type such as "i16" or "u8".
@@ -246,7 +240,7 @@ std::optional<std::vector<FieldOperation>> parse_operations(CommandContext& cont
   Overflow overflow = Overflow::wrap;
   for (size_t at = 2; at < args.size();) {
     if (same_name(args[at], "OVERFLOW") && at + 1 < args.size()) {
-      const auto named = overflow_named(args[at + 1]);
+      const auto named = keyword_among<Overflow>(args[at + 1], kOverflowNames);
       if (!named) return refuse(context, "ERR Invalid OVERFLOW type specified");
       overflow = *named;
       at += 2;

@@ -7,6 +7,7 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 #include "quorate/types/time_series/compaction_policy.h"
 
 namespace quorate::redis::series {
@@ -14,13 +15,6 @@ namespace {
 
 std::optional<int64_t> integer_at(Args words, size_t index) {
   return index < words.size() ? object::parse_integer(words[index]) : std::nullopt;
-}
-
-// Removes the text up to the separator, and the separator, from `rest`.
-std::string_view take_until(std::string_view& rest, char separator) {
-  const std::string_view head = rest.substr(0, rest.find(separator));
-  rest.remove_prefix(std::min(rest.size(), head.size() + 1));
-  return head;
 }
 
 std::optional<uint64_t> parse_duration(std::string_view text) {
@@ -38,10 +32,10 @@ std::optional<uint64_t> parse_duration(std::string_view text) {
 std::optional<std::vector<DefaultRule>> parse_compaction_policy(std::string_view text) {
   std::vector<DefaultRule> rules;
   while (!text.empty()) {
-    std::string_view rule = take_until(text, ';');
-    const auto aggregator = aggregator_named(take_until(rule, ':'));
-    const auto duration = parse_duration(take_until(rule, ':'));
-    const auto retention = parse_duration(take_until(rule, ':'));
+    std::string_view rule = runtime::next_word(text, ';');
+    const auto aggregator = aggregator_named(runtime::next_word(rule, ':'));
+    const auto duration = parse_duration(runtime::next_word(rule, ':'));
+    const auto retention = parse_duration(runtime::next_word(rule, ':'));
     const auto alignment = parse_duration(rule.empty() ? "0m" : rule);
     if (!aggregator || duration.value_or(0) == 0 || !retention || !alignment) return std::nullopt;
     if (rules.size() == kRulesMax) return std::nullopt;
@@ -68,11 +62,9 @@ std::optional<uint64_t> parse_time(std::string_view word) {
 }
 
 std::optional<double> parse_value(std::string_view word) {
-  double value = 0;
-  const char* const end = word.data() + word.size();
-  const auto [at, error] = std::from_chars(word.data(), end, value);
-  if (error != std::errc() || at != end || std::isinf(value)) return std::nullopt;
-  return std::isnan(value) ? kNan : value;
+  const auto value = runtime::number_in<double>(word);
+  if (!value || std::isinf(*value)) return std::nullopt;
+  return std::isnan(*value) ? kNan : *value;
 }
 
 Parsed<TimeRange> parse_time_range(std::string_view from, std::string_view to) {

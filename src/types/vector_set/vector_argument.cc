@@ -8,6 +8,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 #include "quorate/types/vector_set/embedding.h"
 
 namespace quorate::redis {
@@ -15,10 +16,8 @@ namespace {
 
 // from_chars() is much faster than parse_float(), but knows fewer notations.
 std::optional<float> parse_component(std::string_view text) {
-  double number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size() && !std::isnan(number))
-    return static_cast<float>(number);
+  const auto number = runtime::number_in<double>(text);
+  if (number && !std::isnan(*number)) return static_cast<float>(*number);
   const auto parsed = parse_float(text);
   return parsed ? std::optional(static_cast<float>(*parsed)) : std::nullopt;
 }

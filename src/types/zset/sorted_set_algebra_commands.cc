@@ -30,6 +30,7 @@ using ScoredMembers = std::vector<std::pair<std::string_view, double>>;  // View
 
 enum class Combination : uint8_t { united, common, different };
 enum class Aggregate : uint8_t { sum, min, max, count };
+constexpr std::string_view kAggregateNames[] = {"SUM", "MIN", "MAX", "COUNT"};
 
 struct AlgebraOptions {
   size_t keys = 0;
@@ -95,17 +96,9 @@ std::optional<bool> parse_score_option(CommandContext& context, AlgebraOptions& 
     return true;
   }
   if (!same_name(args[at], "AGGREGATE") || at + 1 == args.size()) return false;
-  const std::string_view how = args[++at];
-  constexpr std::pair<std::string_view, Aggregate> kNames[] = {{"SUM", Aggregate::sum},
-                                                               {"MIN", Aggregate::min},
-                                                               {"MAX", Aggregate::max},
-                                                               {"COUNT", Aggregate::count}};
-  for (const auto& [name, aggregate] : kNames) {
-    if (!same_name(how, name)) continue;
-    options.aggregate = aggregate;
-    return true;
-  }
-  return false;
+  const auto aggregate = keyword_among<Aggregate>(args[++at], kAggregateNames);
+  if (aggregate) options.aggregate = *aggregate;
+  return aggregate.has_value();
 }
 
 // Whether the keys from the i-th on are sets or sorted sets. If not, it writes an error reply.

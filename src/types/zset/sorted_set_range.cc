@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "quorate/object/score.h"
+#include "quorate/runtime/words.h"
 
 #include "types/command_parts.h"
 
@@ -16,16 +17,14 @@ namespace {
 
 // Parses like strtod(), but refuses leading whitespace and trailing characters.
 std::optional<double> parse_double(std::string_view text) {
-  double value = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, problem] = std::from_chars(text.data(), end, value);
-  if (problem == std::errc() && stop == end && std::isfinite(value)) [[likely]]
-    return value;
+  const auto plain = runtime::number_in<double>(text);
+  if (plain && std::isfinite(*plain)) [[likely]]
+    return plain;
   const std::string whole(text);
   if (whole.empty() || std::isspace(static_cast<unsigned char>(whole[0])) != 0) return std::nullopt;
   char* stopped = nullptr;
   errno = 0;
-  value = std::strtod(whole.c_str(), &stopped);
+  const double value = std::strtod(whole.c_str(), &stopped);
   const bool lost = errno == ERANGE && (std::isinf(value) || value == 0);
   if (stopped != whole.c_str() + whole.size() || lost || std::isnan(value)) return std::nullopt;
   return value;

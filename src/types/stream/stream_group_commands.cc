@@ -234,9 +234,7 @@ size_t deliver_again(const GroupRead& read, StreamId after) {
   return count;
 }
 
-struct GroupIds {
-  std::vector<std::optional<StreamId>> ids;  // An empty one stands for ">".
-};
+using GroupIds = std::vector<std::optional<StreamId>>;  // An empty one stands for ">".
 
 std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptions& options) {
   GroupIds result;
@@ -253,13 +251,13 @@ std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptio
     }
     const auto stream = open_as<StreamRef>(context, i);
     if (!stream) return std::nullopt;
-    if (!stream->exists() || !StreamRef(*stream).group(options.group)) {
+    if (!stream->exists() || !stream->group(options.group)) {
       return refuse(context, no_group(context.keys[i].name, options.group) +
                                  " in XREADGROUP with GROUP option");
     }
     const auto id = text == ">" ? std::optional<StreamId>() : parse_stream_id(text);
     if (text != ">" && !id) return refuse(context, kBadStreamId);
-    result.ids.push_back(id);
+    result.push_back(id);
   }
   return result;
 }
@@ -344,17 +342,16 @@ void xreadgroup_command(CommandContext& context) {
     StreamRef stream = *open_as<StreamRef>(context, i);
     const GroupRead read{stream, *options, context.now_ms(), reply,
                          std::min(options->count, reply.budget().entries)};
+    const std::optional<StreamId> after = (*ids)[i];
     ClaimedEntries claimed;
-    if (options->claim_idle_ms && !ids->ids[i])
-      claimed = deliver_idle(read, *options->claim_idle_ms);
-    const size_t count = ids->ids[i]
-                             ? deliver_again(read, *ids->ids[i])
-                             : claimed.count + deliver_new(read, read.count - claimed.count);
+    if (options->claim_idle_ms && !after) claimed = deliver_idle(read, *options->claim_idle_ms);
+    const size_t count = after ? deliver_again(read, *after)
+                               : claimed.count + deliver_new(read, read.count - claimed.count);
     if (options->block_ms && claimed.next_in_ms != UINT64_MAX) {
       context.waits.wake_after(context.keys[i], claimed.next_in_ms);
     }
     note_consumer(stream, options->group, options->consumer, context.now_ms(), count > 0);
-    if (count > 0 || ids->ids[i]) reply.end_stream(context.keys[i].name, count);
+    if (count > 0 || after) reply.end_stream(context.keys[i].name, count);
   }
   reply.finish();
 }

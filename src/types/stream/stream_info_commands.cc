@@ -115,19 +115,8 @@ std::vector<std::pair<std::string, StreamGroupState>> groups_of(const StreamRef&
   std::vector<std::pair<std::string, StreamGroupState>> groups;
   stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
     groups.emplace_back(name, state);
-    return true;
   });
   return groups;
-}
-
-std::vector<std::pair<std::string, StreamConsumerState>> consumers_of(const StreamRef& stream,
-                                                                      std::string_view group) {
-  std::vector<std::pair<std::string, StreamConsumerState>> consumers;
-  stream.visit_consumers(group, [&](std::string_view name, const StreamConsumerState& state) {
-    consumers.emplace_back(name, state);
-    return true;
-  });
-  return consumers;
 }
 
 using Deliveries = std::vector<std::pair<StreamId, StreamDelivery>>;
@@ -177,7 +166,7 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   reply.bulk("pending");
   reply_deliveries(reply, all, count, true);
   reply.bulk("consumers");
-  const auto consumers = consumers_of(stream, name);
+  const auto consumers = stream.consumers(name);
   reply.array(consumers.size());
   for (const auto& [consumer, seen] : consumers) {
     const Deliveries& own = by_consumer[consumer];
@@ -258,7 +247,7 @@ void xinfo_groups_command(CommandContext& context) {
   for (const auto& [name, state] : groups) {
     context.reply.map(6);
     reply_info(context.reply, "name", name);
-    reply_info(context.reply, "consumers", consumers_of(*stream, name).size());
+    reply_info(context.reply, "consumers", stream->consumers(name).size());
     reply_info(context.reply, "pending", stream->count_deliveries(name));
     reply_info(context.reply, "last-delivered-id", stream_id_text(state.last_delivered));
     reply_known(context.reply, "entries-read", state.entries_read);
@@ -274,7 +263,7 @@ void xinfo_consumers_command(CommandContext& context) {
     return context.reply.error("NOGROUP No such consumer group '" + std::string(group) +
                                "' for key name '" + std::string(context.args[2]) + "'");
   }
-  const auto consumers = consumers_of(*stream, group);
+  const auto consumers = stream->consumers(group);
   std::unordered_map<std::string, int64_t> pending;
   stream->visit_deliveries(group, {}, StreamId::last(),
                            [&](StreamId, const StreamDelivery& delivery) {

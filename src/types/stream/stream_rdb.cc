@@ -38,10 +38,9 @@ StreamEntry rdb_entry_of(StreamId id, std::string_view fields) {
 StreamGroup group_of(const StreamRef& stream, const std::string& name,
                      const StreamGroupState& state, RdbEncoding encoding) {
   StreamGroup group{name, state.last_delivered, state.entries_read};
-  stream.visit_consumers(name, [&](std::string_view consumer, const auto& seen) {
-    group.consumers.push_back({std::string(consumer), seen.seen_ms, seen.active_ms});
-    return true;
-  });
+  for (const auto& [consumer, seen] : stream.consumers(name)) {
+    group.consumers.push_back({consumer, seen.seen_ms, seen.active_ms});
+  }
   stream.visit_deliveries(name, {}, StreamId::last(), [&](StreamId id, const auto& delivery) {
     // In older encodings a real consumer without a name also gets the released entries.
     const auto owner =
@@ -61,7 +60,6 @@ StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries, RdbEnco
   StreamValue value{std::move(entries), head.last_id, head.max_deleted_id, head.entries_added, {}};
   stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
     value.groups.push_back(group_of(stream, name, state, encoding));
-    return true;
   });
   if (encoding >= RdbEncoding::stream_4) value.idempotency = StreamProducers::save(stream);
   return value;

@@ -174,7 +174,6 @@ void StreamRef::mark_unread(StreamId id) {
     if (id > state.last_delivered) {
       put_metadata(unread_name(group, id), "");
     }
-    return true;
   });
 }
 
@@ -220,6 +219,18 @@ std::optional<StreamConsumerState> StreamRef::consumer(std::string_view group,
   std::string scratch;
   const auto value = get(group_name(group, kConsumer, name), scratch);
   return value ? std::optional(consumer_in(*value)) : std::nullopt;
+}
+
+std::vector<std::pair<std::string, StreamConsumerState>> StreamRef::consumers(
+    std::string_view group) const {
+  std::vector<std::pair<std::string, StreamConsumerState>> all;
+  const std::string prefix = group_name(group, kConsumer);
+  walk(prefix, group_name(group, kPending), Way::forward,
+       [&](std::string_view name, std::string_view value) {
+         all.emplace_back(name.substr(prefix.size()), consumer_in(value));
+         return true;
+       });
+  return all;
 }
 
 void StreamRef::set_consumer(std::string_view group, std::string_view name,

@@ -34,7 +34,6 @@ class StreamReferences {
       groups_.push_back(group);
       if (policy_ == Policy::honor)
         last_deletable_ = std::min(last_deletable_, state.last_delivered);
-      return true;
     });
   }
 

@@ -59,10 +59,8 @@ class StreamWriter {
 
   std::optional<StreamId> write_piece(StreamId from, size_t bytes) {
     std::vector<std::string> groups;
-    stream_.visit_groups([&](const std::string& group, const StreamGroupState&) {
-      groups.push_back(group);
-      return true;
-    });
+    stream_.visit_groups(
+        [&](const std::string& group, const StreamGroupState&) { groups.push_back(group); });
     if (from == StreamId{}) create(groups);
     const StreamId last = last_of_piece(groups, from, bytes);
     until_ = last.next();
@@ -145,10 +143,9 @@ class StreamWriter {
     to_.add({"XGROUP", "DESTROY", name_, "none"});
     for (const std::string& group : groups) {
       write_group(group, false);
-      stream_.visit_consumers(group, [&](std::string_view consumer, const auto&) {
+      for (const auto& [consumer, seen] : stream_.consumers(group)) {
         to_.add_newer({"XGROUP", "CREATECONSUMER", name_, group, consumer});
-        return true;
-      });
+      }
     }
   }
 
@@ -253,7 +250,6 @@ class StreamWriter {
   void write_all_entries_read() {
     stream_.visit_groups([&](const std::string& group, const StreamGroupState& state) {
       write_entries_read(group, state);
-      return true;
     });
   }
   void write_entries_read(std::string_view group, const StreamGroupState& state) {

@@ -22,6 +22,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/coordinator/values/collection_ref.h"
@@ -133,7 +134,7 @@ class StreamRef : public coordinator::CollectionRef {
   size_t count_unread(std::string_view group, StreamId last) const;
   bool is_unread(std::string_view group, StreamId id) { return has(unread_name(group, id)); }
   void remove_group(std::string_view name);
-  // Calls visit(name, state) for each group until it returns false.
+  // Calls visit(name, state) for each group.
   template <class Visit>
   void visit_groups(Visit&& visit) const {
     for (std::string from(1, kGroup);;) {
@@ -144,7 +145,7 @@ class StreamRef : public coordinator::CollectionRef {
       });
       if (!found) return;
       // Parts of a group outlive an XGROUP DESTROY that was concurrent with their writes.
-      if (const auto state = group(*found); state && !visit(*found, *state)) return;
+      if (const auto state = group(*found)) visit(*found, *state);
       from = group_name(*found, kBehind);
     }
   }
@@ -155,14 +156,7 @@ class StreamRef : public coordinator::CollectionRef {
   void remove_consumer(std::string_view group, std::string_view name) {
     remove(group_name(group, kConsumer, name));
   }
-  template <class Visit>
-  void visit_consumers(std::string_view group, Visit&& visit) const {
-    const size_t head = group_name(group, kConsumer).size();
-    walk(group_name(group, kConsumer), group_name(group, kPending), Way::forward,
-         [&](std::string_view name, std::string_view value) {
-           return visit(name.substr(head), consumer_in(value));
-         });
-  }
+  std::vector<std::pair<std::string, StreamConsumerState>> consumers(std::string_view group) const;
 
   std::optional<StreamDelivery> delivery(std::string_view group, StreamId id);
   void set_delivery(std::string_view group, StreamId id, const StreamDelivery& delivery);

@@ -24,6 +24,13 @@ void append_sortable(std::string& name, Number number) {
   object::put_big_endian(name.data() + name.size() - sizeof number, number);
 }
 
+template <class Number>
+std::string sortable_name(std::string_view prefix, Number number) {
+  std::string name(prefix);
+  append_sortable(name, number);
+  return name;
+}
+
 class CompositeRef : public coordinator::CollectionRef {
  public:
   using CollectionRef::CollectionRef;

@@ -14,9 +14,7 @@ uint64_t counting_writer(coordinator::KeySpace& space) {
 }
 
 std::string SparseBytes::name_of(size_t piece) const {
-  std::string name = prefix_;
-  append_sortable(name, static_cast<uint32_t>(piece));
-  return name;
+  return sortable_name(prefix_, static_cast<uint32_t>(piece));
 }
 
 const char* SparseBytes::stored(size_t piece) {

@@ -5,6 +5,7 @@
 #include <boost/sort/pdqsort/pdqsort.hpp>
 #include <utility>
 
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/byte_order.h"
 
 namespace quorate::redis {
@@ -58,10 +59,7 @@ void BloomRef::append_layer(const BloomLayer& layer) {
 }
 
 void BloomRef::create(const BloomShape& shape) {
-  std::string settings;
-  object::ByteWriter(settings).varint(shape.options);
-  object::ByteWriter(settings).varint(shape.expansion);
-  parts_.reset(settings);
+  parts_.reset(wire::encode(std::pair(shape.options, shape.expansion)));
   shape_ = {shape.options, shape.expansion};
   for (const BloomLayer& layer : shape.layers) append_layer(layer);
 }
@@ -166,9 +164,7 @@ void BloomRef::count_items(uint64_t added) {
   std::string name = 'l' + layers_.back().id;
   append_sortable(name, counting_writer(parts_.space()));
   parts_.update(name, [added](std::string_view before) {
-    std::string total;
-    object::ByteWriter(total).varint(object::ByteReader(before).varint() + added);
-    return total;
+    return wire::encode(object::ByteReader(before).varint() + added);
   });
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/object/murmur.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/byte_order.h"
 
 namespace quorate::redis {
@@ -52,9 +53,7 @@ CountMinRef::Array& CountMinRef::array_named(const std::string& id) {
 
 // The ID depends on the dimensions, because a sketch with others may be created concurrently.
 CountMinRef::Array& CountMinRef::array_of(uint64_t writer) {
-  std::string id;
-  append_sortable(id, object::key_hash(dimensions(), writer));
-  return array_named(id);
+  return array_named(sortable_name({}, object::key_hash(dimensions(), writer)));
 }
 
 size_t CountMinRef::offset_of(std::string_view item, uint32_t row) const {
@@ -92,9 +91,7 @@ void CountMinRef::assign(const CountMinImage& image) {
   parts_.reset(dimensions());
   arrays_.clear();
   if (image.cell_bytes != sizeof(uint32_t)) {
-    std::string size;
-    object::ByteWriter(size).varint(image.cell_bytes);
-    parts_.put(kCellSizePart, size);
+    parts_.put(kCellSizePart, wire::encode(image.cell_bytes));
   }
   if (image.counters.empty()) return;
   Array& array = array_of(0);
@@ -130,9 +127,7 @@ void CountMinRef::flush() {
   for (auto& [id, array] : arrays_) {
     if (!std::exchange(array.has_changed, false)) continue;
     array.counters.flush();
-    std::string total;
-    object::ByteWriter(total).varint(array.total);
-    parts_.put(('w' + dimensions()).append(id), total);
+    parts_.put(('w' + dimensions()).append(id), wire::encode(array.total));
   }
 }
 

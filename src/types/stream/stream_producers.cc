@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::redis {
 namespace {
@@ -192,11 +193,7 @@ std::optional<StreamProducers::Pair> StreamProducers::read(std::string_view name
 }
 
 void StreamProducers::write(std::string_view name, Pair value) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(value.first);
-  out.varint(value.second);
-  stream_.put_metadata(name, bytes);
+  stream_.put_metadata(name, wire::encode(value));
 }
 
 void StreamProducers::set_limits(const Limits& limits) {

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 #include <vector>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/string_object.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::redis {
 namespace {
@@ -235,11 +237,8 @@ std::vector<std::pair<std::string, StreamConsumerState>> StreamRef::consumers(
 
 void StreamRef::set_consumer(std::string_view group, std::string_view name,
                              const StreamConsumerState& state) {
-  std::string value;
-  object::ByteWriter out(value);
-  out.varint(state.seen_ms);
-  out.varint(state.active_ms);
-  put_metadata(group_name(group, kConsumer, name), value);
+  put_metadata(group_name(group, kConsumer, name),
+               wire::encode(std::pair(state.seen_ms, state.active_ms)));
 }
 
 StreamDelivery StreamRef::delivery_in(std::string_view value) {
@@ -265,9 +264,7 @@ void StreamRef::set_delivery(std::string_view group, StreamId id, const StreamDe
   out.raw(delivery.consumer);
   put_metadata(group_name(group, kPending, id_bytes(id)), value);
   if (!delivery.is_released() || delivery.delivered_ms <= last_release()) return;
-  value.clear();
-  out.varint(delivery.delivered_ms);
-  put_metadata(kLastReleaseName, value);
+  put_metadata(kLastReleaseName, wire::encode(delivery.delivered_ms));
 }
 
 uint64_t StreamRef::last_release() {

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/byte_order.h"
 
 #include "types/sparse_bytes.h"
@@ -14,18 +15,6 @@ namespace {
 
 constexpr size_t kValuesPerPart = 16;
 constexpr std::string_view kAfterAllNumbers = "\xff";
-
-std::string digest_writer(uint64_t writer) {
-  std::string id;
-  append_sortable(id, writer);
-  return id;
-}
-
-std::string digest_root(uint64_t compression) {
-  std::string root;
-  object::ByteWriter(root).varint(compression);
-  return root;
-}
 
 void append_double(std::string& bytes, double value) {
   object::ByteWriter(bytes).fixed64(std::bit_cast<uint64_t>(value));
@@ -79,14 +68,14 @@ void TDigestRef::put_centroids(const std::string& writer, const TDigest& digest)
 // All nodes assign to the same part, so that concurrent assignments do not add up.
 void TDigestRef::assign(const TDigest& digest) {
   compression_ = digest.compression;
-  parts_.reset(digest_root(compression_));
-  put_centroids(digest_writer(0), digest);
+  parts_.reset(wire::encode(compression_));
+  put_centroids(sortable_name({}, uint64_t{0}), digest);
 }
 
 void TDigestRef::merge(TDigest other) {
   if (std::exchange(compression_, other.compression) != other.compression)
-    parts_.put({}, digest_root(compression_));
-  const std::string writer = digest_writer(counting_writer(parts_.space()));
+    parts_.put({}, wire::encode(compression_));
+  const std::string writer = sortable_name({}, counting_writer(parts_.space()));
   collect(writer, other);
   other.compress();
   const std::string from = 'v' + writer, until = from + std::string(kAfterAllNumbers);
@@ -95,7 +84,7 @@ void TDigestRef::merge(TDigest other) {
 }
 
 void TDigestRef::add(std::span<const double> values) {
-  const std::string prefix = 'v' + digest_writer(counting_writer(parts_.space()));
+  const std::string prefix = sortable_name("v", counting_writer(parts_.space()));
   const std::string_view last =
       parts_.name_at(parts_.rank_of(prefix + std::string(kAfterAllNumbers)) - 1);
   uint64_t number = last.starts_with(prefix) ? big_endian(last.substr(prefix.size())) : 0;
@@ -115,9 +104,7 @@ void TDigestRef::add(std::span<const double> values) {
   };
   parts_.update_together([&] {
     while (!values.empty()) {
-      std::string name = prefix;
-      append_sortable(name, static_cast<uint32_t>(number++));
-      parts_.update(name, fill_part);
+      parts_.update(sortable_name(prefix, static_cast<uint32_t>(number++)), fill_part);
     }
   });
 }

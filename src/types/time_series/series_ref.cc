@@ -17,12 +17,6 @@ constexpr size_t kLooseMax = 128;
 constexpr size_t kFullChunkBytes = 640;
 constexpr unsigned kLastClass = 63;
 
-std::string with_time(std::string_view prefix, uint64_t time) {
-  std::string name(prefix);
-  append_sortable(name, time);
-  return name;
-}
-
 std::string class_prefix(unsigned its_class) { return {kChunks[0], static_cast<char>(its_class)}; }
 
 std::string payload_of(double value) {
@@ -48,7 +42,8 @@ std::vector<Sample> united(std::span<const Sample> older, std::span<const Sample
 Chunk Chunk::of(std::span<const Sample> samples) {
   const TimeRange span{samples.front().time, samples.back().time};
   const auto width = static_cast<unsigned>(std::bit_width(span.to - span.from));
-  std::string name = with_time(with_time(class_prefix(kLastClass - width), span.from), span.to);
+  std::string name =
+      sortable_name(sortable_name(class_prefix(kLastClass - width), span.from), span.to);
   append_sortable(name, static_cast<uint16_t>(samples.size()));
   Compressor compressor(samples.front());
   for (const Sample sample : samples.subspan(1)) compressor.add(sample);
@@ -173,8 +168,8 @@ std::vector<Chunk> SeriesRef::chunks_in(TimeRange& range, Direction direction, s
       chunks.push_back(*std::move(chunk));
       return true;
     };
-    scan(with_time(class_prefix(its_class), range.from - std::min(range.from, reach)),
-         with_time(class_prefix(its_class), range.to + 1), direction, collect);
+    scan(sortable_name(class_prefix(its_class), range.from - std::min(range.from, reach)),
+         sortable_name(class_prefix(its_class), range.to + 1), direction, collect);
   }
   std::erase_if(chunks, [&](const Chunk& chunk) {
     return chunk.span.from > range.to || chunk.span.to < range.from;
@@ -200,7 +195,7 @@ double SeriesRef::value_of(const storage::ElementView& loose) {
 
 std::vector<Sample> SeriesRef::loose_in(TimeRange range) {
   std::vector<Sample> samples;
-  scan(with_time(kLoose, range.from), with_time(kLoose, range.to + 1), Direction::forward,
+  scan(sortable_name(kLoose, range.from), sortable_name(kLoose, range.to + 1), Direction::forward,
        [&](std::string_view name, const storage::ElementView& element) {
          if (name.size() == kLooseNameBytes)
            samples.push_back({object::get_big_endian<uint64_t>(&name[1]), value_of(element)});
@@ -322,7 +317,7 @@ uint64_t SeriesRef::count(const std::vector<Extent>& all, TimeRange range) {
 // ---- writing
 
 void SeriesRef::put(Sample sample, Notice notice) {
-  write(with_time(kLoose, sample.time), payload_of(sample.value), notice);
+  write(sortable_name(kLoose, sample.time), payload_of(sample.value), notice);
   if (notice == Notice::quiet || parts_.size() <= kLooseMax) return;
   if (parts_.size() > parts_.rank_of(kLoose) + kLooseMax) close_chunks();
 }
@@ -343,7 +338,7 @@ void SeriesRef::close_chunks() {
     keep_from = std::min(keep_from, rule.buckets.at(std::max(keep_from, uint64_t{1}) - 1).begin);
   std::span<const Sample> rest(loose.data(), loose.size() - 1);
   while (!rest.empty()) rest = rest.subspan(move_into_chunk(rest));
-  parts_.remove_range(kLoose, with_time(kLoose, newest_time));
+  parts_.remove_range(kLoose, sortable_name(kLoose, newest_time));
   if (keep_from != 0) erase_chunks({0, keep_from - 1}, false);
   cached_ = {};
 }
@@ -419,10 +414,10 @@ void SeriesRef::erase(TimeRange range) {
   write(kDeletionId.substr(1), deletion, Notice::event);
   if (range.from > range.to) return;
   erase_chunks(range, true);
-  parts_.remove_range(with_time(kLoose, range.from), with_time(kLoose, range.to + 1));
+  parts_.remove_range(sortable_name(kLoose, range.from), sortable_name(kLoose, range.to + 1));
   cached_ = {};
   const std::optional<Sample> last = first_in({}, Direction::backward);
-  if (last && !parts_.has(with_time(kLoose, last->time))) put(*last);
+  if (last && !parts_.has(sortable_name(kLoose, last->time))) put(*last);
 }
 
 }  // namespace quorate::redis::series

@@ -6,6 +6,7 @@
 #include <iterator>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis::series {
@@ -121,23 +122,11 @@ Root Root::decode(std::string_view bytes, std::string_view key) {
   return root;
 }
 
-std::string encode_labels(const Labels& labels) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  for (const auto& [name, value] : labels) {
-    out.sized(name);
-    out.sized(value);
-  }
-  return bytes;
-}
+std::string encode_labels(const Labels& labels) { return wire::encode(wire::rest(labels)); }
 
 Labels decode_labels(std::string_view bytes) {
-  Labels labels;
-  for (object::ByteReader in(bytes); in.remaining() != 0;) {
-    const std::string_view name = in.sized();
-    labels.emplace_back(name, in.sized());
-  }
-  return labels;
+  object::ByteReader in(bytes);
+  return wire::read<wire::List<Labels::value_type>>(in).elements;
 }
 
 }  // namespace quorate::redis::series

@@ -63,8 +63,7 @@ TopKRef::TopKRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
 
 // The ID depends on the shape, because a sketch with another may be created concurrently.
 SparseBytes& TopKRef::array_of(uint64_t writer) {
-  std::string id;
-  append_sortable(id, object::key_hash(root_, writer));
+  const std::string id = sortable_name({}, object::key_hash(root_, writer));
   const auto [array, is_new] = arrays_.try_emplace(id, parts_, 'p' + id);
   if (is_new) parts_.put(('w' + root_).append(id), "1");
   return array->second;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/object/murmur.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::redis {
 
@@ -40,10 +41,7 @@ TopList::TopList(CompositeRef& parts, size_t k, Recount recount)
 void TopList::store(CompositeRef& parts, const TopEntry& entry, size_t place) {
   if (!entry.item) return;
   parts.update('i' + *entry.item, [&](std::string_view /*before*/) {
-    std::string payload;
-    object::ByteWriter(payload).varint(entry.count);
-    object::ByteWriter(payload).varint(place);
-    return payload;
+    return wire::encode(std::pair(entry.count, place));
   });
 }
 

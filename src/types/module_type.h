@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/psync/master/replica_ops.h"
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_ops.h"
@@ -68,6 +69,17 @@ class ModuleRdb {
     const ModuleValue value = read_module_value(input);
     if (const auto decoded = Decode(value)) Store(space, key, *decoded);
   }
+};
+
+// The ReplicaOps of such a type, whose whole value is sent as one RESTORE.
+template <const RdbOps& Rdb, auto& BeforeChange, auto& WriteChanges>
+inline constexpr ReplicaOps kModuleReplica{
+    .write_whole = write_restore,
+    .write_details = write_no_details,
+    .details_visit_all = false,
+    .before_change = BeforeChange,
+    .write_changes = WriteChanges,
+    .write_piece = restore_as_one_piece<Rdb>,
 };
 
 inline CopiedValue copied_module_value(const ModuleValue& value) {

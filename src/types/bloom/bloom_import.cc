@@ -8,6 +8,7 @@
 #include "types/bloom/bloom_shape.h"
 #include "types/bloom/bloom_type.h"
 #include "types/module_type.h"
+#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -18,24 +19,10 @@ std::vector<std::string_view> filter_read_command(std::string_view key) {
   return {kScanDump, key, "0"};
 }
 
-std::string_view chunk_in(std::string_view reply) {
-  const auto parts = elements_in_reply(reply);
-  return parts.size() == 2 ? text_in_reply(parts[1]) : std::string_view();
-}
-
 runtime::Result<CopiedValue> filter_from_reply(const PlainReply& reply) {
   const auto shape = BloomShape::from_header(chunk_in(reply.text));
   if (!shape) return failed_value(kScanDump, reply.text);
-  BloomImage image{*shape, {}};
-  while (image.bits.size() < shape->bytes()) {
-    const std::string cursor = std::to_string(1 + image.bits.size());
-    const std::string_view command[] = {kScanDump, reply.key, cursor};
-    const auto next = reply.send(command);
-    if (!next) return std::unexpected(next.error());
-    if (chunk_in(*next).empty()) return failed_value(kScanDump, *next);
-    image.bits += chunk_in(*next);
-  }
-  return copied_module_value(image.encode());
+  return copy_chunks<BloomImage>(reply, kScanDump, *shape);
 }
 
 }  // namespace

@@ -11,6 +11,7 @@
 
 #include "types/bloom/bloom_ref.h"
 #include "types/bloom/bloom_type.h"
+#include "types/module_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -71,13 +72,7 @@ bool write_filter_changes(const ReplicaCopy& copy, const KeyChanges& changes,
 
 }  // namespace
 
-constinit const ReplicaOps kBloomReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_replica_shape,
-    .write_changes = write_filter_changes,
-    .write_piece = restore_as_one_piece<kBloomRdb>,
-};
+constinit const ReplicaOps kBloomReplica =
+    kModuleReplica<kBloomRdb, save_replica_shape, write_filter_changes>;
 
 }  // namespace quorate::redis

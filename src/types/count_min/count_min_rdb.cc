@@ -14,7 +14,6 @@
 #include "types/count_min/count_min_ref.h"
 #include "types/count_min/count_min_type.h"
 #include "types/module_type.h"
-#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -86,8 +85,6 @@ uint64_t digest_of_sketch(RdbInput& input, RdbEncoding /*encoding*/) {
 
 constinit const RdbOps kCountMinRdb =
     ModuleRdb<save_sketch, decode_sketch, store_sketch, kSketchRule>::ops(ValueType::count_min);
-
-constinit const ReplicaOps kCountMinReplica = kSentWhole<kCountMinRdb>;
 
 constinit const ImportOps kCountMinImport = DumpOnlyImport::ops(digest_of_sketch);
 

@@ -2,6 +2,7 @@
 
 #include "types/count_min/count_min_ref.h"
 #include "types/module_type.h"
+#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -30,7 +31,7 @@ constinit const TypeOps kCountMinType{
     .object_encoding = module_object_encoding,
     .watch_version = version_of_whole_key,
     .rdb = kCountMinRdb,
-    .replica = kCountMinReplica,
+    .replica = kSentWhole<kCountMinRdb>,
     .import = kCountMinImport,
 };
 

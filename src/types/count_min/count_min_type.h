@@ -7,7 +7,6 @@ namespace quorate::redis {
 
 extern const TypeOps kCountMinType;
 extern const RdbOps kCountMinRdb;
-extern const ReplicaOps kCountMinReplica;
 extern const ImportOps kCountMinImport;
 
 ConstList<CommandSpec> count_min_commands();

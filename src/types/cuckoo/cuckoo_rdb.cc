@@ -9,6 +9,7 @@
 #include "types/cuckoo/cuckoo_ref.h"
 #include "types/cuckoo/cuckoo_type.h"
 #include "types/module_type.h"
+#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -38,24 +39,10 @@ std::vector<std::string_view> cuckoo_read_command(std::string_view key) {
   return {kCuckooScanDump, key, "0"};
 }
 
-std::string_view cuckoo_chunk_in(std::string_view reply) {
-  const auto parts = elements_in_reply(reply);
-  return parts.size() == 2 ? text_in_reply(parts[1]) : std::string_view();
-}
-
 runtime::Result<CopiedValue> cuckoo_from_reply(const PlainReply& reply) {
-  const auto shape = CuckooShape::from_header(cuckoo_chunk_in(reply.text));
+  const auto shape = CuckooShape::from_header(chunk_in(reply.text));
   if (!shape) return CopiedValue{.error = "this cuckoo filter can only be read with DUMP"};
-  CuckooImage image{*shape, {}};
-  while (image.slots.size() < shape->bytes()) {
-    const std::string cursor = std::to_string(1 + image.slots.size());
-    const std::string_view command[] = {kCuckooScanDump, reply.key, cursor};
-    const auto next = reply.send(command);
-    if (!next) return std::unexpected(next.error());
-    if (cuckoo_chunk_in(*next).empty()) return failed_value(kCuckooScanDump, *next);
-    image.slots += cuckoo_chunk_in(*next);
-  }
-  return copied_module_value(image.encode());
+  return copy_chunks<CuckooImage>(reply, kCuckooScanDump, *shape);
 }
 
 }  // namespace

@@ -12,6 +12,7 @@
 
 #include "types/cuckoo/cuckoo_ref.h"
 #include "types/cuckoo/cuckoo_type.h"
+#include "types/module_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -83,13 +84,7 @@ bool write_cuckoo_changes(const ReplicaCopy& copy, const KeyChanges& changes,
 
 }  // namespace
 
-constinit const ReplicaOps kCuckooReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_cuckoo_shape,
-    .write_changes = write_cuckoo_changes,
-    .write_piece = restore_as_one_piece<kCuckooRdb>,
-};
+constinit const ReplicaOps kCuckooReplica =
+    kModuleReplica<kCuckooRdb, save_cuckoo_shape, write_cuckoo_changes>;
 
 }  // namespace quorate::redis

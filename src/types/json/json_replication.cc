@@ -14,6 +14,7 @@
 
 #include "types/json/json_document.h"
 #include "types/json/json_type.h"
+#include "types/module_type.h"
 
 namespace quorate::redis::json {
 namespace {
@@ -167,13 +168,7 @@ bool write_path_changes(const ReplicaCopy& copy, const KeyChanges& changes,
 
 }  // namespace
 
-constinit const ReplicaOps kReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_no_replica_state,
-    .write_changes = write_path_changes,
-    .write_piece = restore_as_one_piece<kRdb>,
-};
+constinit const ReplicaOps kReplica =
+    kModuleReplica<kRdb, save_no_replica_state, write_path_changes>;
 
 }  // namespace quorate::redis::json

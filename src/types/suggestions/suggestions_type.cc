@@ -102,14 +102,8 @@ constexpr RdbOps kSuggestionsRdb =
     ModuleRdb<save_suggestions, decode_suggestions, store_suggestions, kSuggestionsRule>::ops(
         ValueType::suggestions);
 
-constexpr ReplicaOps kSuggestionsReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_no_replica_state,
-    .write_changes = write_suggestion_changes,
-    .write_piece = restore_as_one_piece<kSuggestionsRdb>,
-};
+constexpr ReplicaOps kSuggestionsReplica =
+    kModuleReplica<kSuggestionsRdb, save_no_replica_state, write_suggestion_changes>;
 
 constexpr ImportOps kSuggestionsImport = DumpOnlyImport::ops(digest_of_suggestions);
 

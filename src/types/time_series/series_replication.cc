@@ -14,6 +14,7 @@
 #include "quorate/object/score.h"
 #include "quorate/psync/master/replica_ops.h"
 
+#include "types/module_type.h"
 #include "types/time_series/series_ref.h"
 #include "types/time_series/series_type.h"
 
@@ -170,13 +171,7 @@ bool write_series_changes(const ReplicaCopy& copy, const KeyChanges& changes,
 
 }  // namespace
 
-constinit const ReplicaOps kSeriesReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_sent_series,
-    .write_changes = write_series_changes,
-    .write_piece = restore_as_one_piece<kSeriesRdb>,
-};
+constinit const ReplicaOps kSeriesReplica =
+    kModuleReplica<kSeriesRdb, save_sent_series, write_series_changes>;
 
 }  // namespace quorate::redis::series

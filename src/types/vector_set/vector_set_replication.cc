@@ -9,6 +9,7 @@
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/types/vector_set/vector_set_ref.h"
 
+#include "types/module_type.h"
 #include "types/vector_set/vector_set_type.h"
 
 namespace quorate::redis {
@@ -76,13 +77,7 @@ bool write_vector_set_changes(const ReplicaCopy& copy, const KeyChanges& changes
 
 }  // namespace
 
-constinit const ReplicaOps kVectorSetReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_sent_vector,
-    .write_changes = write_vector_set_changes,
-    .write_piece = restore_as_one_piece<kVectorSetRdb>,
-};
+constinit const ReplicaOps kVectorSetReplica =
+    kModuleReplica<kVectorSetRdb, save_sent_vector, write_vector_set_changes>;
 
 }  // namespace quorate::redis

@@ -30,14 +30,13 @@ struct PlainField {
 
 CopiedValue hash_of_fields(const std::vector<PlainField>& fields) {
   if (fields.empty()) return {};
-  const bool expiring =
-      std::ranges::any_of(fields, [](const PlainField& field) { return field.expiry_ms != 0; });
-  RdbOutput output;
-  output.encoding(expiring ? RdbEncoding::hash_expiring : RdbEncoding::hash);
   uint64_t first_ms = UINT64_MAX;
   for (const PlainField& field : fields) {
     if (field.expiry_ms != 0) first_ms = std::min(first_ms, field.expiry_ms);
   }
+  const bool expiring = first_ms != UINT64_MAX;
+  RdbOutput output;
+  output.encoding(expiring ? RdbEncoding::hash_expiring : RdbEncoding::hash);
   if (expiring) output.fixed64(first_ms);
   output.length(fields.size());
   for (const PlainField& field : fields) {

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <utility>
 
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/object/codec.h"
@@ -110,12 +111,12 @@ void store_step(CommandContext& context, Links& links) {
   const TimeRange erased = parse_time_range(args[4], args[5]).value_or(kNoTimes);
   if (series->first_in(erased, Direction::forward)) {
     series->erase(erased);
-    name_event(context, "ts.del");
+    context.events.set_event("ts.del");
   }
   const std::optional<Sample> sample = decode_sample(args[6]);
   if (!sample || (args[3].empty() && has_sample(*series, *sample))) return;
   series->put(*sample, args[3].empty() ? Notice::quiet : Notice::event);
-  if (!args[3].empty()) name_event(context, "ts.add:dest");
+  if (!args[3].empty()) context.events.set_event("ts.add:dest");
 }
 
 // unlink key other event
@@ -124,7 +125,7 @@ void unlink_step(CommandContext& context, Links& /*links*/) {
   if (!series) return;
   series->root().unlink(context.args[2]);
   series->save_root(context.args[3].empty() ? Notice::quiet : Notice::event);
-  if (!context.args[3].empty()) name_event(context, "ts.deleterule:dest");
+  if (!context.args[3].empty()) context.events.set_event("ts.deleterule:dest");
 }
 
 // latest source asker…
@@ -180,7 +181,7 @@ void adopt_step(CommandContext& context, Links& links) {
     return context.reply.error("ERR TSDB: the destination key already has a src rule");
   root.source = std::string(context.args[2]);
   series->save_root();
-  name_event(context, "ts.createrule:dest");
+  context.events.set_event("ts.createrule:dest");
   Words attach{"attach"};
   attach.insert(attach.end(), context.args.begin() + 2, context.args.end());
   links.then(std::move(attach));
@@ -197,7 +198,7 @@ void attach_step(CommandContext& context, Links& /*links*/) {
   series->root().unlink(rule->destination);
   series->root().rules.push_back(*std::move(rule));
   series->save_root();
-  name_event(context, "ts.createrule:src");
+  context.events.set_event("ts.createrule:src");
   context.reply.ok();
 }
 
@@ -207,7 +208,7 @@ void spawn_step(CommandContext& context, Links& /*links*/) {
   if (key.exists) return;
   SeriesRef(context.space, key)
       .create(Root::decode(context.args[2], key.key.name), decode_labels(context.args[3]));
-  name_event(context, "ts.create");
+  context.events.set_event("ts.create");
 }
 
 // rename key new-name. RENAME then finds a series without links, because they belong to the new
@@ -387,7 +388,7 @@ void ts_deleterule_step(CommandContext& context, Links& links) {
     return context.reply.error("ERR TSDB: compaction rule does not exist");
   series->root().unlink(context.args[2]);
   series->save_root();
-  name_event(context, "ts.deleterule:src");
+  context.events.set_event("ts.deleterule:src");
   links.then({"unlink", std::string(context.args[2]), std::string(context.args[1]), "event"});
   context.reply.ok();
 }

@@ -5,6 +5,8 @@
 
 #include "quorate/engine/key_walk.h"
 
+#include "types/time_series/links.h"
+
 namespace quorate::redis {
 
 LabelIndex::LabelIndex(ShardEnv& env) : env_(env), store_(env.store()) {
@@ -86,9 +88,7 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
 
 std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
   coordinator::KeySpace& space = env_.scheduler().keys();
-  const coordinator::KeyRef key = space.open(key_of(db, id));
-  if (!key.exists || key.type() != series::SeriesRef::kType) return std::nullopt;
-  return std::optional<series::SeriesRef>(std::in_place, space, key);
+  return series::series_at(space, space.open(key_of(db, id)));
 }
 
 runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {

@@ -139,8 +139,4 @@ std::optional<SeriesRef> existing_series(CommandContext& context) {
   return series_at(context.space, key);
 }
 
-void name_event(CommandContext& context, std::string_view event) {
-  context.events.set_event(event);
-}
-
 }  // namespace quorate::redis::series

@@ -86,7 +86,5 @@ void reply_failure(CommandContext& context, const ParseError& error);
 std::optional<SeriesRef> existing_series(CommandContext& context);
 // Returns nothing, and writes no error, unless the key is a time series.
 std::optional<SeriesRef> series_at(coordinator::KeySpace& space, const coordinator::KeyRef& key);
-// Names the keyspace event of the key that was changed last.
-void name_event(CommandContext& context, std::string_view event);
 
 }  // namespace quorate::redis::series

@@ -6,6 +6,7 @@
 #include <ranges>
 #include <utility>
 
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
@@ -145,7 +146,7 @@ void add_and_reply(CommandContext& context, SeriesRef& series, Sample sample,
                    Links& links) {
   const Parsed<uint64_t> time = add_sample(context, series, sample, policy, stale, links);
   context.space.notify(series.key());
-  name_event(context, event);
+  context.events.set_event(event);
   if (!time) return context.reply.error(time.error().text);
   context.reply.integer(static_cast<int64_t>(*time));
 }
@@ -251,7 +252,7 @@ void ts_del_step(CommandContext& context, Links& links) {
   series->visit({std::max(range->from, retained_from), range->to}, Direction::forward,
                 [&count](Sample) { return ++count != 0; });
   erase_and_compact(*series, *range, links);
-  name_event(context, "ts.del");
+  context.events.set_event("ts.del");
   context.reply.integer(count);
 }
 

@@ -13,6 +13,19 @@
 
 namespace quorate::redis {
 
+// The flags that the tables of commands name without their namespace.
+using command_flag::kAdmin;
+using command_flag::kBlocking;
+using command_flag::kConstantTime;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kHandsOnWork;
+using command_flag::kLoading;
+using command_flag::kNamesElement;
+using command_flag::kReadonly;
+using command_flag::kStale;
+using command_flag::kWrite;
+
 // Writes an error reply for a function that returns an optional.
 inline std::nullopt_t refuse(CommandContext& context, std::string_view error) {
   context.reply.error(error);

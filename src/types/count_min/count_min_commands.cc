@@ -9,6 +9,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/command_parts.h"
 #include "types/count_min/count_min_ref.h"
 #include "types/count_min/count_min_type.h"
 #include "types/sketch_type.h"
@@ -162,9 +163,6 @@ void cms_merge_command(CommandContext& context, CountMinRef& target) {
 }
 
 // ---- the table's entries
-
-using command_flag::kConstantTime;
-using command_flag::kReadonly;
 
 constexpr std::string_view kOverRows = "O(D) per item, for a sketch of depth D.";
 

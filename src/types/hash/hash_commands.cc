@@ -439,13 +439,6 @@ void hsetex_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kNamesElement;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kKeyFilled[] = {{.flags = key_flag::kRw | key_flag::kInsert}};
 
 constexpr HistoryEntry kHdelHistory[] = {{"2.4.0", "One call can erase several fields."}};

@@ -230,8 +230,6 @@ void json_debug_help_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kReadonly;
-
 constexpr KeySpec kKeysBeforePath[] = {
     {.flags = key_flag::kRo | key_flag::kAccess, .last_key = -2}};
 

@@ -10,6 +10,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/internal/propagated_command.h"
 
+#include "types/command_parts.h"
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"
 
@@ -271,9 +272,6 @@ void json_clear_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kDenyOom;
-using command_flag::kWrite;
 
 constexpr KeySpec kKeysOfTriples[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,

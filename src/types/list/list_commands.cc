@@ -424,14 +424,6 @@ void lpos_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kHandsOnWork;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr HistoryEntry kPopHistory[] = {{"6.2.0", "`count` says how many to pop."}};
 
 constexpr HistoryEntry kPushHistory[] = {{"2.4.0", "One call can push several elements."}};

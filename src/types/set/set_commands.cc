@@ -218,14 +218,6 @@ void sunioncard_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kHandsOnWork;
-using command_flag::kNamesElement;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kStoredFromKeys[] = {
     {.flags = key_flag::kOw | key_flag::kUpdate},
     {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .last_key = -1}};

@@ -353,10 +353,6 @@ void xnack_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kClaimed[] = {{.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete}};
 
 constexpr HistoryEntry kAutoclaimHistory[] = {{"7.0.0",

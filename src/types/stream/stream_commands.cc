@@ -311,14 +311,6 @@ void xread_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kHandsOnWork;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kAdded[] = {{.flags = key_flag::kRw | key_flag::kUpdate,
                                .notes = "`MAXLEN` and `MINID` can remove existing entries."}};
 

@@ -378,15 +378,6 @@ void xack_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kReadonly;
-using command_flag::kStale;
-using command_flag::kWrite;
-
 constexpr KeySpec kGroupStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess,
                                       .begin = KeySpec::Begin::keyword,
                                       .keyword = "STREAMS",

@@ -288,11 +288,6 @@ void xinfo_help_command(CommandContext& context) { reply_help(context.reply, "XI
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kReadonly;
-using command_flag::kStale;
-
 constexpr KeySpec kSecondRead[] = {{.flags = key_flag::kRo | key_flag::kAccess, .index = 2}};
 
 constexpr HistoryEntry kConsumersHistory[] = {

@@ -12,6 +12,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/internal/propagated_command.h"
 
+#include "types/command_parts.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
@@ -87,10 +88,6 @@ void xidmprecord_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kWrite;
 
 constexpr CommandSpec kStreamProducerCommands[] = {
     CommandSpec("xcfgset", -2, kWrite | kFast, kKeyUpdated, &xcfgset_command,

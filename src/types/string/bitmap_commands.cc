@@ -416,12 +416,6 @@ void bitfield_ro_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 // A call of BITFIELD may be read-only.
 Bits bitfield_key_flags(Args args) {
   const bool writes = std::ranges::any_of(args.subspan(2), [](std::string_view word) {

@@ -132,13 +132,6 @@ void pfdebug_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kPfcountKeys[] = {
     {.flags = key_flag::kRw | key_flag::kAccess,
      .last_key = -1,

@@ -148,8 +148,6 @@ void lcs_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kReadonly;
-
 constexpr KeySpec kLcsKeys[] = {
     {.flags = key_flag::kRo | key_flag::kAccess, .last_key = 1},
 };

@@ -332,12 +332,6 @@ void strlen_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 // With GET, SET also returns the old value; a comparison reads it too.
 Bits set_key_flags(Args args) {
   for (size_t at = 3; at < args.size(); ++at) {

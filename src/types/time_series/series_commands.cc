@@ -393,7 +393,6 @@ constexpr Bits kReadsSamples = kReads | command_flag::kHandsOnWork;
 constexpr Bits kGrows = kChanges | command_flag::kDenyOom;
 constexpr Bits kIsStep =
     command_flag::kNoScript | command_flag::kSkipSlowlog | command_flag::kInternal;
-constexpr Bits kFast = acl_category::kFast;
 
 constexpr KeySpec kSeriesChanged[] = {{.flags = key_flag::kRw}};
 constexpr KeySpec kSeriesOfSamples[] = {
@@ -427,7 +426,7 @@ constexpr CommandSpec kSeriesCommands[] = {
                 {.categories = kWriters}),
     CommandSpec("ts.create", -2, kGrows, kKeyAppended, &ts_create_command,
                 "key " QUORATE_SERIES_OPTIONS, "1.0.0", "O(L) for L labels",
-                "Sets up an empty time series.", {.categories = kWriters | kFast}),
+                "Sets up an empty time series.", {.categories = kWriters | acl_category::kFast}),
     CommandSpec("ts.createrule", -5, kChanges | command_flag::kFast, kSeriesOfRule,
                 &with_links<ts_createrule_step>,
                 "source:key destination:key "
@@ -445,10 +444,10 @@ constexpr CommandSpec kSeriesCommands[] = {
     CommandSpec("ts.deleterule", 3, kChanges, kSeriesOfRule, &with_links<ts_deleterule_step>,
                 "source:key destination:key", "1.0.0", "O(R) for R rules",
                 "Ends a compaction rule, and keeps what it has written.",
-                {.categories = kWriters | kFast, .follows_links = always}),
+                {.categories = kWriters | acl_category::kFast, .follows_links = always}),
     CommandSpec("ts.get", -2, kReadsSamples, kKeyExamined, &with_links<ts_get_step>, "key LATEST?",
                 "1.0.0", "O(log N)", "Reads the newest sample of a time series.",
-                {.categories = kReaders | kFast, .follows_links = asks_for_latest}),
+                {.categories = kReaders | acl_category::kFast, .follows_links = asks_for_latest}),
     CommandSpec("ts.incrby", -3, kGrows, kSeriesChanged, &with_links<ts_incrby_step<1>>,
                 kIncrementSyntax, "1.0.0", kPerSample,
                 "Writes a sample whose value is the newest one plus an amount.",
@@ -456,7 +455,7 @@ constexpr CommandSpec kSeriesCommands[] = {
     CommandSpec("ts.info", -2, kReadsSamples, kKeyExamined, &with_links<ts_info_step>, "key DEBUG?",
                 "1.0.0", "O(C) for C chunks",
                 "Describes the size, settings, labels and rules of a time series.",
-                {.categories = kReaders | kFast, .follows_links = always}),
+                {.categories = kReaders | acl_category::kFast, .follows_links = always}),
     CommandSpec("ts.madd", -4, kGrows, kSeriesOfSamples, &with_links<ts_madd_step>,
                 "samples(key timestamp value:double)*", "1.0.0", kPerSample,
                 "Writes samples to existing time series.",

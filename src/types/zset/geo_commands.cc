@@ -421,12 +421,6 @@ void georadiusbymember_ro_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kNamesElement;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 // STORE and STOREDIST follow the center, the radius and its unit.
 constexpr KeySpec stored_key(std::string_view keyword, int16_t start_from) {
   return {.flags = key_flag::kOw | key_flag::kUpdate,

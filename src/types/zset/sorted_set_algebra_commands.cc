@@ -248,10 +248,6 @@ void zintercard_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kDenyOom;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr KeySpec kStoredFromCountedKeys[] = {
     {.flags = key_flag::kOw | key_flag::kUpdate},
     {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .find = KeySpec::Find::keynum}};

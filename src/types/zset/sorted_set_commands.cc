@@ -232,15 +232,6 @@ void zscan_command(CommandContext& context) { reply_scan(context, kSortedSetElem
 
 // ---- the table's entries
 
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kHandsOnWork;
-using command_flag::kNamesElement;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr HistoryEntry kZaddHistory[] = {
     {"2.4.0", "One call can name several members."},
     {"3.0.2",

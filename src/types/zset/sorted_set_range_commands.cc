@@ -164,11 +164,6 @@ void zremrangebylex_command(CommandContext& context) { remove_range(context, By:
 
 // ---- the table's entries
 
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kWrite;
-
 constexpr HistoryEntry kZrangeHistory[] = {{"6.2.0",
                                             "`BYSCORE` and `BYLEX` choose the kind of bounds, "
                                             "`REV` reverses the order, and `LIMIT` paginates."}};

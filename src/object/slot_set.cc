@@ -4,25 +4,6 @@
 
 namespace quorate::object {
 
-SlotSet SlotSet::gathered(unsigned shard, unsigned shards) const {
-  if (shards == 1) return *this;
-  SlotSet set;
-  for_each([&](uint16_t slot) {
-    if (slot % shards == shard) set.slots_.set(slot / shards);
-  });
-  return set;
-}
-
-SlotSet SlotSet::spread(unsigned shard, unsigned shards) const {
-  if (shards == 1) return *this;
-  SlotSet set;
-  for_each([&](uint16_t place) {
-    const unsigned slot = place * shards + shard;
-    if (slot < kSlots) set.slots_.set(slot);
-  });
-  return set;
-}
-
 void SlotSet::encode(std::string& out) const {
   struct Run {
     size_t skipped, slots;

@@ -14,14 +14,12 @@ TEST(BlobTest, HoldsTheBytesItWasMadeOf) {
   const BlobRef built = Blob::build(4, [](std::span<char> to) { std::ranges::fill(to, 'x'); });
   EXPECT_EQ(built.view(), "xxxx");
   EXPECT_EQ(built.size(), 4U);
-  EXPECT_EQ(built.heap_bytes(), 12U);
 }
 
 TEST(BlobTest, NothingIsNull) {
   EXPECT_TRUE(Blob::make("").empty());
   EXPECT_EQ(Blob::make(""), BlobRef{});
   EXPECT_EQ(BlobRef{}.view(), "");
-  EXPECT_EQ(BlobRef{}.heap_bytes(), 0U);
 }
 
 TEST(BlobTest, CopiesShareAndEqualityIsOfContent) {

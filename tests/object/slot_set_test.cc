@@ -49,17 +49,6 @@ TEST(SlotSet, IsTheSameAfterItWasSent) {
   EXPECT_EQ(encoded(some), std::string("\x03\x00\x03\xb9\x05\x02\xc1\x7a\x01", 9));
 }
 
-TEST(SlotSet, OfOneShardTakesFewRuns) {
-  SlotSet third;
-  for (unsigned slot = 1; slot < kSlots; slot += 3) third.add(static_cast<uint16_t>(slot));
-  const SlotSet gathered = third.gathered(1, 3);
-  EXPECT_EQ(gathered.size(), third.size());
-  EXPECT_LE(encoded(gathered).size(), 5U);
-  EXPECT_EQ(gathered.spread(1, 3), third);
-  EXPECT_TRUE(third.gathered(2, 3).empty());
-  EXPECT_EQ(SlotSet::all().gathered(0, 1), SlotSet::all());
-}
-
 TEST(SlotSet, WhatNobodyWroteIsRefused) {
   const std::string whole = encoded(SlotSet::all());
   EXPECT_FALSE(decoded({}));

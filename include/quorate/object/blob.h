@@ -89,11 +89,6 @@ class BlobRef {
   [[nodiscard]] std::size_t size() const { return blob_ == nullptr ? 0 : blob_->size_; }
   [[nodiscard]] bool empty() const { return blob_ == nullptr; }
 
-  // The heap bytes that the blob uses, for memory accounting.
-  [[nodiscard]] std::size_t heap_bytes() const {
-    return blob_ == nullptr ? 0 : sizeof(Blob) + blob_->size_;
-  }
-
   // Releases the reference as a raw pointer, for storage in a packed table entry. Each detach()
   // must be matched by one attach().
   [[nodiscard]] Blob* detach() && { return std::exchange(blob_, nullptr); }

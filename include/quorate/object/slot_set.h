@@ -58,11 +58,6 @@ class SlotSet {
     });
   }
 
-  // gathered() keeps the slots of one shard and renumbers them consecutively from 0 (slot /
-  // shards). spread() is the inverse.
-  SlotSet gathered(unsigned shard, unsigned shards) const;
-  SlotSet spread(unsigned shard, unsigned shards) const;
-
   void encode(std::string& out) const;
   // Reads what encode() wrote; rejects what it would not have written.
   static std::optional<SlotSet> decode(ByteReader& in);

@@ -1,6 +1,7 @@
 #include "quorate/repair/slot_source.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -35,12 +36,8 @@ SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent, Setti
   parts.calls.serve(cluster::PeerService::pull_slot,
                     [this](const object::NodeId&, std::string_view body,
                            cluster::PeerCalls::Reply reply) { compare(body, reply); });
-  parts.bulk.serve(cluster::PeerService::pull_slot,
-                   [this](const object::NodeId& from, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { fetch(from, body, false, reply); });
   parts.bulk.serve(cluster::PeerService::pull_slot_batch,
-                   [this](const object::NodeId& from, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { fetch(from, body, true, reply); });
+                   std::bind_front(&SlotSource::fetch, this));
 }
 
 bool has_all(const storage::ShardStore& store, const SlotClock& of,
@@ -87,11 +84,10 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
 class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  public:
   Batch(SlotSource& source, const object::NodeId& from, std::vector<FetchRequest> requests,
-        bool batched, cluster::PeerCalls::Reply reply)
+        cluster::PeerCalls::Reply reply)
       : source_(source),
         from_(from),
         requests_(std::move(requests)),
-        batched_(batched),
         reply_(reply),
         pages_(requests_.size()) {}
 
@@ -163,8 +159,7 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   void respond() {
     source_.parts_.access.after_journal([self = shared_from_this()] {
       self->reply_.when_free([self] {
-        const std::string body =
-            self->batched_ ? wire::encode(self->pages_) : std::move(self->pages_.front());
+        const std::string body = wire::encode(self->pages_);
         self->source_.statistics_.fetch_bytes += body.size();
         self->reply_(body);
       });
@@ -174,16 +169,15 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   SlotSource& source_;
   const object::NodeId from_;
   std::vector<FetchRequest> requests_;
-  const bool batched_;
   cluster::PeerCalls::Reply reply_;
   std::vector<std::string> pages_;
   size_t started_ = 0, running_ = 0, weight_ = 0;
   bool starting_ = false;
 };
 
-void SlotSource::fetch(const object::NodeId& from, std::string_view body, bool batched,
+void SlotSource::fetch(const object::NodeId& from, std::string_view body,
                        cluster::PeerCalls::Reply reply) {
-  const auto parts = batched ? decode_batch(body) : std::optional(std::vector{body});
+  const auto parts = decode_batch(body);
   if (!parts) return;
   std::vector<FetchRequest> requests;
   for (const std::string_view part : *parts) {
@@ -193,7 +187,7 @@ void SlotSource::fetch(const object::NodeId& from, std::string_view body, bool b
   }
   ++statistics_.requests;
   statistics_.fetch_bytes += body.size();
-  std::make_shared<Batch>(*this, from, std::move(requests), batched, reply)->start_pages();
+  std::make_shared<Batch>(*this, from, std::move(requests), reply)->start_pages();
 }
 
 }  // namespace quorate::repair

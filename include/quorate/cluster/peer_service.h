@@ -18,8 +18,7 @@ enum class PeerService : uint8_t {
   drain = 0,
   // A node sends its changes, or a read repair, to another replica. ChangeReceiver handles it.
   replicate = 1,
-  // A replica compares slot clocks (data lane) or fetches a page of a slot (bulk lane) for
-  // anti-entropy. SlotSource handles it.
+  // A replica compares slot clocks for anti-entropy. SlotSource handles it.
   pull_slot = 4,
   // Replicator tells a replica that has missed changes to catch up. CatchUp handles it.
   catch_up = 5,

@@ -59,8 +59,7 @@ class SlotSource {
   class Batch;
 
   void compare(std::string_view body, cluster::PeerCalls::Reply reply);
-  void fetch(const object::NodeId& from, std::string_view body, bool batched,
-             cluster::PeerCalls::Reply reply);
+  void fetch(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
 
   const RepairParts parts_;
   const RecentDots& recent_;

@@ -26,6 +26,10 @@ constexpr uint64_t kRestMinUs = 100'000;
 
 enum class Message : uint8_t { sum = 1, pull = 2 };
 
+std::string encode_comparison(Message what, const SlotClock& of, const object::ActorTable& actors) {
+  return static_cast<char>(what) + encode_compare({of}, actors);
+}
+
 }  // namespace
 
 struct SlotComparison::Run {
@@ -34,55 +38,6 @@ struct SlotComparison::Run {
   bool is_long = false;
   Report report;
   Done done;
-};
-
-// Computes the Sum of a slot, one portion per turn. It fails if the slot is damaged or its clock
-// differs from the given one.
-struct SlotComparison::SumScan : std::enable_shared_from_this<SumScan> {
-  SumScan(SlotComparison& its_comparison, uint16_t its_slot, const object::CausalContext& its_clock,
-          Summed its_done)
-      : comparison(its_comparison), slot(its_slot), clock(its_clock), done(std::move(its_done)) {}
-
-  void proceed() {
-    storage::ShardStore& store = comparison.parts_.store;
-    if (store.damage().is_damaged(slot) || store.clocks().clock(slot) != clock)
-      return done(std::nullopt);
-    while (at.db < store.shape().databases && !store.table().has_database(at.db)) ++at.db;
-    if (at.db == store.shape().databases) return done(sum);
-    storage::DigestScan::read(store, {slot, at.db, at.hash}, storage::DigestScan::Of::shown,
-                              [self = shared_from_this()](const auto& portion) {
-                                if (!portion || portion->damaged) return self->done(std::nullopt);
-                                for (const storage::DigestedKey& key : portion->keys) {
-                                  self->sum.digest += key.digest;
-                                  self->sum.keys += key.digest != 0 ? 1 : 0;
-                                }
-                                const auto next_db = static_cast<uint16_t>(self->at.db + 1);
-                                self->at = portion->end ? Cursor{self->at.db, *portion->end}
-                                                        : Cursor{next_db, 0};
-                                self->comparison.parts_.loop.post([self] { self->proceed(); });
-                              });
-  }
-
-  SlotComparison& comparison;
-  const uint16_t slot;
-  const object::CausalContext clock;
-  Summed done;
-  Cursor at;
-  Sum sum;
-};
-
-struct SlotComparison::Slot {
-  std::string encode_request(Message what, const object::ActorTable& actors) const {
-    return static_cast<char>(what) + encode_compare({{number, clock}}, actors);
-  }
-
-  std::shared_ptr<Run> of;
-  uint16_t number = 0;
-  unsigned attempts = 0;
-  object::CausalContext clock;
-  std::vector<object::NodeId> replicas;  // in the order of the preference list
-  std::vector<std::optional<Sum>> sums;  // one for each replica
-  Report report;
 };
 
 void SlotComparison::Report::add(const Report& other) {
@@ -98,8 +53,7 @@ SlotComparison::SlotComparison(const RepairParts& parts, SlotPuller& puller)
       next_slot_(parts.store.shape().shard),
       timer_(parts_.loop.start_timer(kRestMinUs, 0, [this] { compare_next(); })) {
   parts_.calls.serve(cluster::PeerService::compare_slot,
-                     [this](const object::NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+                     std::bind_front(&SlotComparison::serve, this));
 }
 
 void SlotComparison::compare_next() {
@@ -131,30 +85,58 @@ void SlotComparison::proceed(const std::shared_ptr<Run>& run) {
     const bool here = view_ != nullptr && view_->self_leads(number);
     if (!here || view_->preference_list(number).size() < 2) continue;
     ++run->in_flight;
-    const auto slot = std::make_shared<Slot>();
-    slot->of = run;
-    slot->number = number;
-    // The task is posted because it may finish immediately and re-enter this loop.
-    parts_.loop.post([this, slot] { request_sums(slot); });
+    coroutines_.start(compare_slot(run, number));
   }
   if (run->in_flight != 0) return;
   total_.add(run->report);
   run->done(run->report);
 }
 
-void SlotComparison::request_sums(const SlotRef& slot) {
-  slot->clock = parts_.store.clocks().clock(slot->number);
-  slot->replicas.clear();
-  for (const ClusterView::Place place : view_->preference_list(slot->number)) {
-    const ClusterView::Node& node = view_->member(place);
-    if (!node.healthy()) return skip(slot);
-    slot->replicas.push_back(node.id);
+runtime::Async<void> SlotComparison::compare_slot(std::shared_ptr<Run> run, uint16_t slot) {
+  // The comparison may finish immediately, and would then re-enter the loop in proceed().
+  co_await runtime::yield(parts_.loop);
+  Report report{.left_out = 1};
+  for (unsigned attempt = 1;; ++attempt) {
+    const SlotClock of{slot, parts_.store.clocks().clock(slot)};
+    const auto places = view_->preference_list(slot);
+    if (view_->count_healthy(places) != places.size()) break;
+    std::vector<object::NodeId> replicas;
+    for (const ClusterView::Place place : places) replicas.push_back(view_->member(place).id);
+    const Sums sums = co_await request_sums(of, replicas);
+    if (std::ranges::all_of(sums, &std::optional<Sum>::has_value)) {
+      const auto other =
+          std::ranges::find_if(sums, [&](const auto& sum) { return sum != sums[0]; });
+      if (other == sums.end()) {
+        report = {.slots = 1, .keys = sums[0]->keys, .differing = report.differing};
+        break;
+      }
+      spdlog::warn("Slot {} is not the same on all replicas: it has {} keys and {}", slot,
+                   sums[0]->keys, (*other)->keys);
+      report.differing = 1;
+      co_await reconcile(of, replicas);
+    }
+    if (attempt == kAttemptsMax) break;
+    // Compare the slot again after a delay: it has changed or was repaired, or a replica did not
+    // respond.
+    const runtime::Signal is_due;
+    retries_.push_back(is_due.sender());
+    parts_.loop.start_once(retry_timer_, kRetryDelayUs, [this] {
+      for (const runtime::Signal::Sender& resume : std::exchange(retries_, {})) resume();
+    });
+    co_await is_due;
   }
+  run->report.add(report);
+  --run->in_flight;
+  proceed(run);
+}
+
+runtime::Async<SlotComparison::Sums> SlotComparison::request_sums(
+    const SlotClock& of, const std::vector<object::NodeId>& replicas) {
   const runtime::Join<std::optional<Sum>> sums;
-  const std::string request = slot->encode_request(Message::sum, parts_.actors);
-  for (const object::NodeId& replica : slot->replicas) {
+  const std::string request = encode_comparison(Message::sum, of, parts_.actors);
+  for (const object::NodeId& replica : replicas) {
     if (replica == view_->self_id()) {
-      compute_sum(slot->number, slot->clock, sums.expect());
+      coroutines_.start(compute_sum(of.slot, of.clock, sums.expect()));
       continue;
     }
     parts_.calls.call(replica, cluster::PeerService::compare_slot, request,
@@ -163,65 +145,53 @@ void SlotComparison::request_sums(const SlotRef& slot) {
                         add(wire::decode<Sum>(response.value_or("")));
                       });
   }
-  sums.then([this, slot](std::vector<std::optional<Sum>> all) {
-    slot->sums = std::move(all);
-    compare_sums(slot);
-  });
+  return sums.all();
 }
 
-void SlotComparison::compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done) {
-  std::make_shared<SumScan>(*this, slot, clock, std::move(done))->proceed();
-}
-
-void SlotComparison::compare_sums(const SlotRef& slot) {
-  const auto& sums = slot->sums;
-  if (!std::ranges::all_of(sums, &std::optional<Sum>::has_value)) return retry_later(slot);
-  const auto other = std::ranges::find_if(sums, [&](const auto& sum) { return sum != sums[0]; });
-  if (other != sums.end()) {
-    spdlog::warn("Slot {} is not the same on all replicas: it has {} keys and {}", slot->number,
-                 sums[0]->keys, (*other)->keys);
-    slot->report.differing = 1;
-    return reconcile(slot, 0);
+// Computes the Sum of a slot, one portion per turn. It fails if the slot is damaged or its clock
+// differs from the given one.
+runtime::Async<void> SlotComparison::compute_sum(uint16_t slot, object::CausalContext clock,
+                                                 Summed done) {
+  storage::ShardStore& store = parts_.store;
+  const runtime::Channel<runtime::Result<storage::PortionDigests>> portions;
+  Sum sum;
+  Cursor at;
+  while (!store.damage().is_damaged(slot) && store.clocks().clock(slot) == clock) {
+    while (at.db < store.shape().databases && !store.table().has_database(at.db)) ++at.db;
+    if (at.db == store.shape().databases) {
+      done(sum);
+      co_return;
+    }
+    storage::DigestScan::read(store, {slot, at.db, at.hash}, storage::DigestScan::Of::shown,
+                              portions.sender());
+    const runtime::Result<storage::PortionDigests> portion = co_await portions;
+    if (!portion || portion->damaged) break;
+    for (const storage::DigestedKey& key : portion->keys) {
+      sum.digest += key.digest;
+      sum.keys += key.digest != 0 ? 1 : 0;
+    }
+    at = at.after(portion->end);
+    co_await runtime::yield(parts_.loop);
   }
-  slot->report.slots = 1;
-  slot->report.keys = sums[0]->keys;
-  end(slot);
+  done(std::nullopt);
 }
 
 // Repairs in two rounds. This node first pulls the whole slot from each other replica, and then
 // each of them pulls it from this node.
-void SlotComparison::reconcile(const SlotRef& slot, size_t next) {
-  const size_t replicas = slot->replicas.size();
-  if (next == 2 * replicas) return retry_later(slot);
-  const object::NodeId& replica = slot->replicas[next % replicas];
-  const auto proceed = [this, slot, next](const auto&) { reconcile(slot, next + 1); };
-  if (replica == view_->self_id()) return proceed(0);
-  if (next < replicas) return puller_.pull_all(slot->number, replica, proceed);
-  parts_.calls.call(replica, cluster::PeerService::compare_slot,
-                    slot->encode_request(Message::pull, parts_.actors),
-                    cluster::CallTimeout::while_healthy(kResponseTimeoutUs), proceed);
-}
-
-// Compares the slot again after a delay: it has changed or was repaired, or a replica did not
-// respond.
-void SlotComparison::retry_later(const SlotRef& slot) {
-  if (++slot->attempts == kAttemptsMax) return skip(slot);
-  retries_.push_back(slot);
-  parts_.loop.start_once(retry_timer_, kRetryDelayUs, [this] {
-    for (const SlotRef& due : std::exchange(retries_, {})) request_sums(due);
-  });
-}
-
-void SlotComparison::skip(const SlotRef& slot) {
-  slot->report.left_out = 1;
-  end(slot);
-}
-
-void SlotComparison::end(const SlotRef& slot) {
-  const std::shared_ptr<Run> run = slot->of;
-  run->report.add(slot->report);
-  --run->in_flight;
-  proceed(run);
+runtime::Async<void> SlotComparison::reconcile(SlotClock of, std::vector<object::NodeId> replicas) {
+  std::erase(replicas, view_->self_id());
+  const runtime::Signal pulled;
+  const auto done = [resume = pulled.sender()](const auto&) { resume(); };
+  for (const object::NodeId& replica : replicas) {
+    puller_.pull_all(of.slot, replica, done);
+    co_await pulled;
+  }
+  for (const object::NodeId& replica : replicas) {
+    parts_.calls.call(replica, cluster::PeerService::compare_slot,
+                      encode_comparison(Message::pull, of, parts_.actors),
+                      cluster::CallTimeout::while_healthy(kResponseTimeoutUs), done);
+    co_await pulled;
+  }
 }
 
 // The response is empty if the request is malformed or the sum cannot be computed at its clock.
@@ -238,8 +208,9 @@ void SlotComparison::serve(const object::NodeId& from, std::string_view body,
     return puller_.pull_all(slot, from, [reply](const auto&) { reply({}); });
   }
   if (!std::ranges::all_of(handles, &std::optional<object::ActorId>::has_value)) return reply({});
-  compute_sum(slot, clock,
-              [reply](const std::optional<Sum>& sum) { reply(sum ? wire::encode(*sum) : ""); });
+  coroutines_.start(compute_sum(slot, clock, [reply](const std::optional<Sum>& sum) {
+    reply(sum ? wire::encode(*sum) : "");
+  }));
 }
 
 }  // namespace quorate::repair

@@ -16,7 +16,9 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/repair/slot_messages.h"
 #include "quorate/repair/slot_puller.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/progress.h"
 
 namespace quorate::repair {
@@ -55,21 +57,17 @@ class SlotComparison {
     void fields(this auto& self, auto& io) { io(wire::fixed(self.digest), self.keys); }
   };
   using Summed = std::move_only_function<void(const std::optional<Sum>&)>;
+  using Sums = std::vector<std::optional<Sum>>;  // one for each replica
   struct Run;
-  struct SumScan;
-  struct Slot;
-  using SlotRef = std::shared_ptr<Slot>;
 
   void compare_next();
   void proceed(const std::shared_ptr<Run>& run);
-  void request_sums(const SlotRef& slot);
-  void compare_sums(const SlotRef& slot);
-  void reconcile(const SlotRef& slot, size_t next);
-  void retry_later(const SlotRef& slot);
-  void skip(const SlotRef& slot);
-  void end(const SlotRef& slot);
+  runtime::Async<void> compare_slot(std::shared_ptr<Run> run, uint16_t slot);
+  runtime::Async<Sums> request_sums(const SlotClock& of,
+                                    const std::vector<object::NodeId>& replicas);
+  runtime::Async<void> reconcile(SlotClock of, std::vector<object::NodeId> replicas);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  void compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done);
+  runtime::Async<void> compute_sum(uint16_t slot, object::CausalContext clock, Summed done);
 
   const RepairParts parts_;
   SlotPuller& puller_;
@@ -77,10 +75,11 @@ class SlotComparison {
   Report total_;
   runtime::Progress progress_{parts_.loop.clock(), "Comparing slots", "slots"};
   unsigned next_slot_;
-  std::vector<SlotRef> retries_;
+  std::vector<runtime::Signal::Sender> retries_;
   // The first timer retries the slots in retries_, if there are any. The second starts the next
   // background comparison, unless one is running.
   std::unique_ptr<runtime::Timer> retry_timer_, timer_;
+  runtime::AsyncSet coroutines_;
 };
 
 }  // namespace quorate::repair

@@ -85,6 +85,10 @@ struct Cursor {
   uint16_t db = 0;
   uint64_t hash = 0;
 
+  // Returns the position after a portion of this database. The last portion has no `end`.
+  Cursor after(std::optional<uint64_t> end) const {
+    return end ? Cursor{db, *end} : Cursor{static_cast<uint16_t>(db + 1), 0};
+  }
   friend auto operator<=>(const Cursor&, const Cursor&) = default;
   void fields(this auto& self, auto& io) { io(self.db, wire::fixed(self.hash)); }
 };

@@ -52,6 +52,15 @@ bool brings_dots_of(const object::CausalContext& context, const object::Change& 
   return delta && !clocks.covers(change.slot, delta->dots.without(delta->dots.without(context)));
 }
 
+bool skip_empty_databases(const storage::ShardStore& store, uint16_t slot, Cursor& at) {
+  for (; at.db < store.shape().databases; ++at.db, at.hash = 0) {
+    if (!store.table().has_database(at.db)) continue;
+    const storage::SlotCounts& counts = store.table().counts(at.db, slot);
+    if (counts.resident != 0 || counts.cold != 0) return true;
+  }
+  return false;
+}
+
 LocalKeys::LocalKeys(const RepairParts& parts, uint16_t slot, object::CausalContext covers)
     : parts_(parts), slot_(slot), covers_(std::move(covers)) {}
 
@@ -71,19 +80,13 @@ void LocalKeys::list(Listed done) {
 
 // A key whose row is unreadable is not listed, so its state is fetched from the source.
 void LocalKeys::list_portion() {
-  storage::ShardStore& store = parts_.store;
-  for (; at_.db < store.shape().databases; ++at_.db, at_.hash = 0) {
-    if (!store.table().has_database(at_.db)) continue;
-    const storage::SlotCounts& counts = store.table().counts(at_.db, slot_);
-    if (counts.resident == 0 && counts.cold == 0) continue;
-    return storage::DigestScan::read(
-        store, {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
-        [self = shared_from_this()](const auto& portion) {
-          if (portion) return self->add(*portion);
-          std::exchange(self->listed_, nullptr)(std::unexpected(portion.error()));
-        });
-  }
-  std::exchange(listed_, nullptr)({});
+  if (!skip_empty_databases(parts_.store, slot_, at_)) return std::exchange(listed_, nullptr)({});
+  storage::DigestScan::read(
+      parts_.store, {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
+      [self = shared_from_this()](const auto& portion) {
+        if (portion) return self->add(*portion);
+        std::exchange(self->listed_, nullptr)(std::unexpected(portion.error()));
+      });
 }
 
 void LocalKeys::add(const storage::PortionDigests& portion) {
@@ -92,11 +95,8 @@ void LocalKeys::add(const storage::PortionDigests& portion) {
     ids_.emplace(key.digest, id);
     if (key.live) unconfirmed_.insert(id);
   }
-  if (!portion.end) {
-    at_ = {static_cast<uint16_t>(at_.db + 1), 0};
-    return list_portion();
-  }
-  at_.hash = *portion.end;
+  at_ = at_.after(portion.end);
+  if (!portion.end) return list_portion();
   parts_.loop.post([self = shared_from_this()] { self->list_portion(); });
 }
 

@@ -42,6 +42,9 @@ bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
 bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
                     const storage::ShardStore& store);
 
+// Advances the cursor past the databases without keys in the slot. Returns false if none is left.
+bool skip_empty_databases(const storage::ShardStore& store, uint16_t slot, Cursor& at);
+
 class LocalKeys : public std::enable_shared_from_this<LocalKeys> {
  public:
   using Listed = std::move_only_function<void(runtime::Status)>;

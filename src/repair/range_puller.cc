@@ -1,6 +1,7 @@
 #include "quorate/repair/range_puller.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 
 #include "repair/range_transfer.h"
@@ -16,9 +17,7 @@ constexpr std::string_view kPulled = "\1";
 
 RangePuller::RangePuller(const RepairParts& parts, bool enabled) : parts_(parts) {
   if (!enabled) return;
-  parts.calls.serve(cluster::PeerService::ranges,
-                    [this](const object::NodeId& from, std::string_view body,
-                           cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+  parts.calls.serve(cluster::PeerService::ranges, std::bind_front(&RangePuller::serve, this));
 }
 
 RangePuller::~RangePuller() { parts_.store.unsubscribe(storage::StoreEvent::merge, *this); }

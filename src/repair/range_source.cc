@@ -1,6 +1,7 @@
 #include "quorate/repair/range_source.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -62,9 +63,7 @@ class RangeBatch {
 
 RangeSource::RangeSource(const RepairParts& parts, Settings settings)
     : parts_(parts), settings_(settings), incarnation_(parts.random.next()) {
-  parts.bulk.serve(cluster::PeerService::ranges,
-                   [this](const object::NodeId& from, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+  parts.bulk.serve(cluster::PeerService::ranges, std::bind_front(&RangeSource::serve, this));
 }
 
 // A malformed request gets no response, so the requester times out.

@@ -150,23 +150,27 @@ void RangeTransfer::received(cluster::PeerCalls::Response peer_response) {
   }
   if (source_) return merge_ranges();
   if (stage_ != nullptr) request_.replaces = false;
+  intern_actors([this] { read_context(); });
+}
+
+// Sets handles_ for the changes of the response.
+void RangeTransfer::intern_actors(runtime::Task then) {
   const auto reader = object::ChangeReader::open(response_.changes);
   if (!reader) return end_step(unreadable_ranges());
-  parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
-    if (handles) {
-      self->read_context(*handles);
-    } else {
-      self->end_step(std::unexpected(handles.error()));
-    }
+  parts_.access.intern(reader->actors(), [self = shared_from_this(),
+                                          then = std::move(then)](const auto& handles) mutable {
+    if (!handles) return self->end_step(std::unexpected(handles.error()));
+    self->handles_ = *handles;
+    then();
   });
 }
 
 // ---- the first response
 
-void RangeTransfer::read_context(std::span<const object::ActorId> handles) {
+void RangeTransfer::read_context() {
   object::Change change;
   auto reader = object::ChangeReader::open(response_.changes);
-  const bool has_range = reader && reader->next(handles, change).value_or(false) &&
+  const bool has_range = reader && reader->next(handles_, change).value_or(false) &&
                          change.kind == object::ChangeKind::range;
   auto state = has_range ? object::RangeState::decode(change.payload) : unreadable_ranges();
   if (!state) return end_step(unreadable_ranges());
@@ -201,13 +205,7 @@ void RangeTransfer::merge_ranges() {
   if (outcomes == 0 || outcomes > request_.ranges.size()) return end_step(unreadable_ranges());
   if (response_.changes.empty()) return with_key(&RangeTransfer::note_outcomes);
   if (request_.replaces || stage_ != nullptr) {
-    const auto reader = object::ChangeReader::open(response_.changes);
-    if (!reader) return end_step(unreadable_ranges());
-    return parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
-      if (!handles) return self->end_step(std::unexpected(handles.error()));
-      self->handles_ = *handles;
-      self->with_key(&RangeTransfer::take_ranges);
-    });
+    return intern_actors([this] { with_key(&RangeTransfer::take_ranges); });
   }
   own_ranges_ = std::ranges::count(response_.outcomes, RangeResponse::Outcome::sent);
   parts_.access.apply(from_, response_.changes, [self = shared_from_this()](auto applied) {

@@ -84,7 +84,8 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   void send_next();
   void send();
   void received(cluster::PeerCalls::Response peer_response);
-  void read_context(std::span<const object::ActorId> handles);
+  void intern_actors(runtime::Task then);
+  void read_context();
   void begin_passes();
   void merge_ranges();
   void take_ranges();
@@ -107,7 +108,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   Stepped done_;
   std::function<bool()> is_wanted_;       // null unless the key is replaced
   std::shared_ptr<Stage> stage_;          // null unless the key is staged
-  std::vector<object::ActorId> handles_;  // the actors in response_, in both of these cases
+  std::vector<object::ActorId> handles_;  // the actors in response_, after intern_actors()
   bool has_replaced_ = false;
 };
 

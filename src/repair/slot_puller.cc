@@ -493,14 +493,11 @@ void SlotPuller::fetch_later(const PullRef& pull, const char* why) {
   take_page(*pull);
   interrupted_.push_back(pull);
   release_slot(pull->slot);
-  if (retry_ == nullptr) {
-    retry_ = parts_.loop.start_timer(kRetryUs, 0, [this] {
-      const auto timer = std::move(retry_);
-      to_fetch_.insert(to_fetch_.begin(), interrupted_.begin(), interrupted_.end());
-      interrupted_.clear();
-      start_fetches();
-    });
-  }
+  parts_.loop.start_once(retry_, kRetryUs, [this] {
+    to_fetch_.insert(to_fetch_.begin(), interrupted_.begin(), interrupted_.end());
+    interrupted_.clear();
+    start_fetches();
+  });
   start_fetches();
 }
 

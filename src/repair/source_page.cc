@@ -7,6 +7,8 @@
 #include "quorate/storage/store/portion_load.h"
 #include "quorate/storage/value/key_digest.h"
 
+#include "repair/local_keys.h"
+
 namespace quorate::repair {
 namespace {
 
@@ -81,38 +83,29 @@ size_t SourcePage::weight() const {
 // ---- a walk
 
 void SourcePage::next_portion() {
-  const storage::Table& table = store().table();
-  for (; at_.db < store().shape().databases; ++at_.db, at_.hash = 0) {
-    if (request_.until && at_ >= *request_.until) break;
-    if (!table.has_database(at_.db)) continue;
-    const storage::SlotCounts& counts = table.counts(at_.db, slot_);
-    if (counts.resident == 0 && counts.cold == 0) continue;
-    if (full() || has_scanned_enough()) return stop_at(at_);
-    const auto self = shared_from_this();
-    if (response_.has == Wanted::states) {
-      return storage::load_portion(store(), slot_, at_.db, at_.hash, [self](const auto& portion) {
-        if (portion) {
-          self->add_portion(*portion);
-        } else {
-          self->fail();
-        }
-      });
-    }
-    return storage::DigestScan::read(
-        store(), {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
-        [self](const auto& portion) {
-          if (!portion) return self->fail();
-          self->response_.damaged = self->response_.damaged || portion->damaged;
-          const bool listed = self->response_.has == Wanted::digests;
-          if (listed) {
-            self->add_digests(*portion);
-          } else {
-            self->select_tagged(*portion);
-          }
-        });
+  if (!skip_empty_databases(store(), slot_, at_) || (request_.until && at_ >= *request_.until)) {
+    response_.last = true;
+    return finish();
   }
-  response_.last = true;
-  finish();
+  if (full() || has_scanned_enough()) return stop_at(at_);
+  const auto self = shared_from_this();
+  if (response_.has == Wanted::states) {
+    return storage::load_portion(store(), slot_, at_.db, at_.hash, [self](const auto& portion) {
+      if (!portion) return self->fail();
+      self->add_portion(*portion);
+    });
+  }
+  const auto read = [self](const auto& portion) {
+    if (!portion) return self->fail();
+    self->response_.damaged = self->response_.damaged || portion->damaged;
+    if (self->response_.has == Wanted::digests) {
+      self->add_digests(*portion);
+    } else {
+      self->select_tagged(*portion);
+    }
+  };
+  storage::DigestScan::read(store(), {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
+                            read);
 }
 
 // Here and below, a page never ends between two keys with the same hash.
@@ -166,7 +159,7 @@ void SourcePage::select_tagged(const storage::PortionDigests& portion) {
 }
 
 void SourcePage::leave_portion(std::optional<uint64_t> end) {
-  at_ = end ? Cursor{at_.db, *end} : Cursor{static_cast<uint16_t>(at_.db + 1), 0};
+  at_ = at_.after(end);
   next_portion();
 }
 

@@ -27,13 +27,9 @@ void StaleKeys::remove(std::vector<object::NodeId> witnesses, Done done) {
 }
 
 void StaleKeys::load_next() {
-  storage::ShardStore& store = parts_.store;
-  for (; at_.db < store.shape().databases; ++at_.db, at_.hash = 0) {
-    if (!store.table().has_database(at_.db)) continue;
-    const storage::SlotCounts& counts = store.table().counts(at_.db, slot_);
-    if (counts.resident == 0 && counts.cold == 0) continue;
+  if (skip_empty_databases(parts_.store, slot_, at_)) {
     return storage::load_portion(
-        store, slot_, at_.db, at_.hash, [self = shared_from_this()](const auto& portion) {
+        parts_.store, slot_, at_.db, at_.hash, [self = shared_from_this()](const auto& portion) {
           if (portion) return self->scan(portion->end);
           std::exchange(self->done_, nullptr)(std::unexpected(portion.error()));
         });
@@ -60,7 +56,7 @@ void StaleKeys::scan(std::optional<uint64_t> portion_end) {
     }
     return true;
   });
-  at_ = next ? Cursor{at_.db, *next} : Cursor{static_cast<uint16_t>(at_.db + 1), 0};
+  at_ = at_.after(next);
   witness_ = 0;
   if (!removals_.empty()) return query_next_witness();
   if (!next) return load_next();

@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "quorate/runtime/join.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::coordinator {
@@ -13,18 +14,11 @@ using object::NodeId;
 
 constexpr uint64_t kElectionTickUs = 100'000;
 
-// Returns a callback that, after `calls` calls, tells `done` whether all of them have passed true.
-auto when_all_succeed(size_t calls, std::move_only_function<void(bool)> done) {
-  struct Pending {
-    size_t calls = 0;
-    bool have_succeeded = true;
-    std::move_only_function<void(bool)> done;
-  };
-  return [pending = std::make_shared<Pending>(Pending{calls, true, std::move(done)})](
-             bool has_succeeded) {
-    pending->have_succeeded = pending->have_succeeded && has_succeeded;
-    if (--pending->calls == 0) pending->done(pending->have_succeeded);
-  };
+// Tells `done`, when all operations have ended, whether all of them have passed true.
+void when_all_succeed(const runtime::Join<bool>& operations, Terms::Committed done) {
+  operations.then([done = std::move(done)](const std::vector<bool>& results) mutable {
+    done(!std::ranges::contains(results, false));
+  });
 }
 
 // ---- requests of other nodes
@@ -328,21 +322,21 @@ void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::S
 }
 
 void Elections::when_all_committed(Committed done) {
-  const auto count = when_all_succeed(1 + groups_.live().size(), std::move(done));
-  for (Group* const group : groups_.live()) group->tail().when_committed(count);
-  count(true);
+  const runtime::Join<bool> commits;
+  for (Group* const group : groups_.live()) group->tail().when_committed(commits.expect());
+  when_all_succeed(commits, std::move(done));
 }
 
 void Elections::confirm_read(const object::SlotSet& slots, const object::SlotSet& leased,
                              Committed done) {
   object::SlotSet unleased = slots;
   unleased.remove(leased);
-  const auto count = when_all_succeed(1 + groups_.live().size(), std::move(done));
+  const runtime::Join<bool> commits;
   for (Group* const group : groups_.live()) {
     const object::SlotSet& own = group->parts().slots();
-    if (!group->is_current() || !own.overlaps(slots)) {
-      count(true);
-    } else if (group->served() == nullptr) {
+    if (!group->is_current() || !own.overlaps(slots)) continue;
+    const auto count = commits.expect();
+    if (group->served() == nullptr) {
       count(false);
     } else if (own.overlaps(unleased)) {
       group->confirm();
@@ -351,7 +345,7 @@ void Elections::confirm_read(const object::SlotSet& slots, const object::SlotSet
       group->tail().when_committed(count);
     }
   }
-  count(true);
+  when_all_succeed(commits, std::move(done));
 }
 
 uint64_t Elections::resolutions() const {

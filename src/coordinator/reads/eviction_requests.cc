@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/runtime/join.h"
 #include "quorate/storage/store/removal/key_pools.h"
 #include "quorate/storage/value/stored_object.h"
 
@@ -34,12 +35,6 @@ struct EvictionRequests::Outcome : storage::EvictionResponse {
 struct EvictionRequests::Victims : wire::List<Victim> {
   static constexpr auto kService = cluster::PeerService::eviction_request;
   using Response = wire::List<Outcome>;  // in the order of the victims
-};
-
-struct EvictionRequests::Served {
-  cluster::Responder<Victims::Response> reply;
-  std::vector<Outcome> responses = {};
-  size_t open = 1;  // counts the loads of cold keys, plus one until all have started
 };
 
 EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardScheduler& scheduler,
@@ -92,7 +87,6 @@ void EvictionRequests::send(const object::NodeId& to, Batch batch) {
 
 // Handles the leader's outcomes. A key for which the response has no outcome counts as failed.
 void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) {
-  const bool had_failed = !failed_.empty();
   const uint64_t now_us = scheduler_.loop().clock().monotonic_us();
   for (size_t i = 0; i < batch.size(); ++i) {
     Open& open = batch[i];
@@ -107,12 +101,11 @@ void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) 
     }
   }
   end_removed();
-  if (had_failed || failed_.empty()) return;
-  retry_ = scheduler_.loop().start_timer(kEvictionRetryUs, 0, [this] { end_failed(); });
-}
-
-void EvictionRequests::end_failed() {
-  for (const Open& open : std::exchange(failed_, {})) store_.pools().end_request(open.request, {});
+  if (failed_.empty()) return;
+  scheduler_.loop().start_once(retry_, kEvictionRetryUs, [this] {
+    for (const Open& open : std::exchange(failed_, {}))
+      store_.pools().end_request(open.request, {});
+  });
 }
 
 // Completes the requests whose keys are gone here. The removal may be applied long after the
@@ -132,30 +125,26 @@ void EvictionRequests::end_removed() {
 
 void EvictionRequests::serve(const Victims& victims, cluster::Responder<Victims::Response> reply) {
   const storage::StoreShape& shape = store_.shape();
-  const auto served = std::make_shared<Served>(reply);
+  const auto outcomes = std::make_shared<std::vector<Outcome>>();
+  const runtime::Join<> loads;
   for (const auto& [name, reason, use] : victims.elements) {
     const object::Key key = name.key(shape.hash_seed);
     if (key.db >= shape.databases || !shape.owns(key.slot)) break;
-    const size_t index = served->responses.size();
+    const size_t index = outcomes->size();
     if (!store_.needs_load(key)) {
-      served->responses.push_back({store_.pools().serve_request(key, reason, use)});
+      outcomes->push_back({store_.pools().serve_request(key, reason, use)});
       continue;
     }
-    served->responses.emplace_back();
-    ++served->open;
+    outcomes->emplace_back();
     storage::EvictionRequest cold{std::string(key.name), key.hash, key.slot, key.db, reason, use};
-    store_.load(key, [this, served, index, cold = std::move(cold)](const runtime::Status&) {
-      served->responses[index] = {store_.pools().serve_request(cold.key(), cold.reason, cold.use)};
-      respond_if_complete(*served);
+    store_.load(key, [this, outcomes, index, cold = std::move(cold),
+                      loaded = loads.expect()](const runtime::Status&) {
+      (*outcomes)[index] = {store_.pools().serve_request(cold.key(), cold.reason, cold.use)};
+      loaded();
     });
   }
-  respond_if_complete(*served);
-}
-
-void EvictionRequests::respond_if_complete(Served& served) {
-  if (--served.open != 0) return;
-  scheduler_.after_turn(scheduler_.loop(), [served = std::move(served)] mutable {
-    served.reply({std::move(served.responses)});
+  loads.then([this, outcomes, reply] {
+    scheduler_.after_turn(scheduler_.loop(), [outcomes, reply] { reply({std::move(*outcomes)}); });
   });
 }
 

@@ -43,7 +43,6 @@ class EvictionRequests final : private storage::EvictionRequester {
   struct Victim;
   struct Victims;
   struct Outcome;
-  struct Served;
 
   // storage::EvictionRequester
   bool may_request(uint16_t slot) const override;
@@ -51,10 +50,8 @@ class EvictionRequests final : private storage::EvictionRequester {
 
   void send(const object::NodeId& to, Batch batch);
   void receive(Batch& batch, std::span<const Outcome> outcomes);
-  void end_failed();
   void end_removed();
   void serve(const Victims& victims, cluster::Responder<wire::List<Outcome>> reply);
-  void respond_if_complete(Served& served);
 
   cluster::PeerCalls& calls_;
   ShardScheduler& scheduler_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <ranges>
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
@@ -96,21 +97,17 @@ CausalContext NamedContext::known_to(const ActorTable& actors) const {
 
 void NamedContext::encode(std::string& out) const {
   ByteWriter writer(out);
-  std::size_t actors = 0;
-  for (std::size_t i = 0; i < runs.size(); ++i) {
-    if (i == 0 || runs[i].actor != runs[i - 1].actor) ++actors;
-  }
-  writer.varint(actors);
-  for (std::size_t i = 0; i < runs.size();) {
-    const Actor& actor = runs[i].actor;
-    std::size_t end = i;
-    while (end < runs.size() && runs[end].actor == actor) ++end;
-    write_actor(writer, actor);
-    writer.varint(end - i);
-    for (uint64_t next = 1; i < end; ++i) {
-      writer.varint(runs[i].first - next);
-      writer.varint(runs[i].last - runs[i].first);
-      next = runs[i].last + 2;
+  const auto same_actor = [](const Run& a, const Run& b) { return a.actor == b.actor; };
+  auto by_actor = runs | std::views::chunk_by(same_actor);
+  writer.varint(static_cast<uint64_t>(std::ranges::distance(by_actor)));
+  for (const auto of_actor : by_actor) {
+    write_actor(writer, of_actor.front().actor);
+    writer.varint(of_actor.size());
+    uint64_t next = 1;
+    for (const Run& run : of_actor) {
+      writer.varint(run.first - next);
+      writer.varint(run.last - run.first);
+      next = run.last + 2;
     }
   }
 }

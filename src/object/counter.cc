@@ -5,6 +5,7 @@
 #include <string>
 
 #include "quorate/object/string_object.h"
+#include "quorate/runtime/words.h"
 
 #include "string_state.h"
 
@@ -79,10 +80,8 @@ std::expected<Delta, CounterError> delta_for(const Object& object, const ActorTa
 }  // namespace
 
 std::optional<int64_t> parse_integer(std::string_view text) {
-  int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc{} || stop != end) return std::nullopt;
+  const auto value = runtime::number_in<int64_t>(text);
+  if (!value) return std::nullopt;
   // from_chars accepts leading zeros and "-0", which are not canonical.
   const std::string_view digits = text.substr(text.front() == '-' ? 1 : 0);
   if (digits.front() == '0' && text.size() > 1) return std::nullopt;

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <fmt/format.h>
 
+#include "quorate/runtime/words.h"
+
 namespace quorate::object {
 namespace {
 
@@ -26,11 +28,9 @@ std::optional<int> take_exponent(std::string_view& text) {
   text = text.substr(0, at);
   const bool negative = digits.starts_with('-');
   if (negative || digits.starts_with('+')) digits.remove_prefix(1);
-  uint8_t magnitude = 0;
-  const char* const end = digits.data() + digits.size();
-  const auto [stop, error] = std::from_chars(digits.data(), end, magnitude);
-  if (error != std::errc{} || stop != end) return std::nullopt;
-  return negative ? -magnitude : magnitude;
+  const auto magnitude = runtime::number_in<uint8_t>(digits);
+  if (!magnitude) return std::nullopt;
+  return negative ? -*magnitude : *magnitude;
 }
 
 }  // namespace

@@ -12,8 +12,6 @@ namespace {
 // A double in this range that is integral is printed as an integer, exactly.
 constexpr double kIntegralMax = 4611686018427387904.0;  // 2^62, as Redis 7.2
 
-char* copy(char* to, const char* from, int count) { return std::copy_n(from, count, to); }
-
 // Digits d1 d2 ... of a number 0.d1d2... x 10^(point): `point` digits stand before the decimal
 // point.
 struct ShortestDigits {
@@ -43,7 +41,7 @@ char* put_scientific(char* to, const ShortestDigits& decimal) {
   *to++ = decimal.digits[0];
   if (decimal.count > 1) {
     *to++ = '.';
-    to = copy(to, decimal.digits + 1, decimal.count - 1);
+    to = std::copy_n(decimal.digits + 1, decimal.count - 1, to);
   }
   const int exponent = decimal.point - 1;
   *to++ = 'e';
@@ -56,20 +54,20 @@ char* put_decimal(char* to, const ShortestDigits& decimal) {
   const int trailing_zeros = decimal.point - decimal.count;  // negative: digits after the point
   const int magnitude = std::abs(decimal.point - 1);
   if (trailing_zeros >= 0 && magnitude < decimal.count + 7) {
-    to = copy(to, decimal.digits, decimal.count);
+    to = std::copy_n(decimal.digits, decimal.count, to);
     return std::fill_n(to, trailing_zeros, '0');
   }
   if (trailing_zeros >= 0 || (trailing_zeros <= -7 && magnitude >= 4))
     return put_scientific(to, decimal);
   if (decimal.point > 0) {
-    to = copy(to, decimal.digits, decimal.point);
+    to = std::copy_n(decimal.digits, decimal.point, to);
     *to++ = '.';
-    return copy(to, decimal.digits + decimal.point, decimal.count - decimal.point);
+    return std::copy_n(decimal.digits + decimal.point, decimal.count - decimal.point, to);
   }
   *to++ = '0';
   *to++ = '.';
   to = std::fill_n(to, -decimal.point, '0');
-  return copy(to, decimal.digits, decimal.count);
+  return std::copy_n(decimal.digits, decimal.count, to);
 }
 
 size_t put_text(std::string_view text, char* to) {

@@ -107,13 +107,10 @@ void SlotTransfer::start_slots() {
       pulled(slot, runtime::fail("too few of the nodes that hold it can be reached"));
       continue;
     }
-    if (sources.empty()) {
-      pulled(slot, {});  // No other replica of the slot is left.
-      continue;
-    }
+    // The pull succeeds at once if no other replica of the slot is left.
     parts_.puller.pull(slot, std::move(sources),
                        [this, slot, attempt = attempt_](const runtime::Status& status) {
-                         if (is_current(attempt)) pulled(slot, status);
+                         if (attempt == attempt_) pulled(slot, status);
                        });
   }
   starting_ = false;

@@ -619,9 +619,7 @@ void Replicator::protect(const object::Change& change) {
 
 void Replicator::push(const NodeId& to, std::string_view batch,
                       std::move_only_function<void(bool applied)> done) {
-  std::string body;
-  wire::append(body, ChangeMessage{});
-  body.append(batch);
+  const std::string body = wire::encode(ChangeMessage{.batch = batch});
   parts_.calls.call(to, cluster::PeerService::replicate, body, settings_.write_timeout_us,
                     [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
                       done(response && response->size() == 1 &&

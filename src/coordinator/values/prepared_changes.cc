@@ -28,13 +28,7 @@ void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& ou
 }
 
 std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
-  std::vector<SlotChanges> changes;
-  for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
-    const uint64_t slot = in.varint();
-    if (slot >= object::kSlots) in.reject();
-    changes.push_back({static_cast<uint16_t>(slot), std::string(in.sized())});
-  }
-  return changes;
+  return wire::read<std::vector<SlotChanges>>(in);
 }
 
 uint64_t PreparedChanges::id_of(const object::Change& change) const {

@@ -63,7 +63,6 @@ class SlotTransfer {
   uint64_t ring_digest() const { return view_ == nullptr ? 0 : view_->ring_digest(); }
 
  private:
-  bool is_current(uint64_t attempt) const { return attempt == attempt_; }
   bool lacks(uint16_t slot) const;
   void begin_round();
   void end_round();

@@ -29,6 +29,7 @@
 
 #include "quorate/object/change.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/store/writes/preparer.h"
 
@@ -41,6 +42,8 @@ namespace quorate::coordinator {
 struct SlotChanges {
   uint16_t slot = 0;
   std::string batch;
+
+  void fields(this auto& self, auto& io) { io(wire::slot(self.slot), self.batch); }
 };
 void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out);
 // Malformed input makes `in` fail.

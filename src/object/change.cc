@@ -118,6 +118,29 @@ void read_body(ByteReader& in, Change& change) {
   }
 }
 
+// Appends the change's payload to `out`, with translated handles. Returns false if the payload is
+// malformed, or if it should cover `own`, the change's translated dot, and does not.
+bool translate_payload(const Change& change, auto& handle_of, std::optional<Dot> own,
+                       std::string& out) {
+  if (is_flush(change.kind)) {
+    const auto encoded = CausalContext::decode(change.payload);
+    const auto context = encoded ? translated(*encoded, handle_of) : std::nullopt;
+    if (!context) return false;
+    if (own && change.kind == ChangeKind::flushes && !context->covers(*own)) return false;
+    context->encode(out);
+  } else if (change.kind == ChangeKind::range) {
+    auto state = RangeState::decode(change.payload);
+    if (!state || !translate(state->object, handle_of)) return false;
+    state->encode(out);
+  } else {
+    auto delta = Delta::decode(change.payload);
+    if (!delta || !translate(*delta, handle_of)) return false;
+    if (own && !delta->dots.covers(*own)) return false;
+    delta->encode(out);
+  }
+  return true;
+}
+
 }  // namespace
 
 runtime::Result<Delta> delta_of(const Change& change) {
@@ -225,22 +248,9 @@ void ChangeWriter::add_translated(const Change& change) {
   };
   ByteWriter out(body_);
   scratch_.clear();
-  if (is_flush(change.kind)) {
-    out.varint(change.slot);
-    const auto context = CausalContext::decode(change.payload);
-    QUORATE_ASSERT(context);
-    translated(*context, index)->encode(scratch_);
-  } else if (change.kind == ChangeKind::range) {
-    auto state = RangeState::decode(change.payload);
-    QUORATE_ASSERT(state);
-    translate(state->object, index);
-    state->encode(scratch_);
-  } else {
-    auto delta = Delta::decode(change.payload);
-    QUORATE_ASSERT(delta);
-    translate(*delta, index);
-    delta->encode(scratch_);
-  }
+  if (is_flush(change.kind)) out.varint(change.slot);
+  const bool is_well_formed = translate_payload(change, index, std::nullopt, scratch_);
+  QUORATE_ASSERT(is_well_formed);
   out.sized(scratch_);
 }
 
@@ -324,22 +334,7 @@ bool ChangeReader::translate(std::span<const ActorId> handles, Change& change) {
     return index < handles.size() ? std::optional(handles[index]) : std::nullopt;
   };
   scratch_.clear();
-  if (is_flush(change.kind)) {
-    const auto encoded = CausalContext::decode(change.payload);
-    const auto context = encoded ? translated(*encoded, handle_of) : std::nullopt;
-    if (!context) return false;
-    if (change.kind == ChangeKind::flushes && !context->covers(change.dot)) return false;
-    context->encode(scratch_);
-  } else if (change.kind == ChangeKind::range) {
-    auto state = RangeState::decode(change.payload);
-    if (!state || !object::translate(state->object, handle_of)) return false;
-    state->encode(scratch_);
-  } else {
-    auto delta = Delta::decode(change.payload);
-    if (!delta || !object::translate(*delta, handle_of)) return false;
-    if (!delta->dots.covers(change.dot)) return false;
-    delta->encode(scratch_);
-  }
+  if (!translate_payload(change, handle_of, change.dot, scratch_)) return false;
   change.payload = scratch_;
   return true;
 }

@@ -4,7 +4,6 @@
 
 #include "quorate/dispatch/notifications/maintenance_notifications.h"
 #include "quorate/dispatch/routing/peer_requests.h"
-#include "quorate/dispatch/routing/turn_batches.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/session/client_line.h"
@@ -40,11 +39,10 @@ SessionTable::SessionTable(ShardEngine& engine,
       pause_(engine, engine.scripts(), engine.functions(), engine.sharded<&pause_of>(),
              [this] { for_each_blocking_pop(&BlockingPop::end_pause); }),
       gate_(engine, engine.key_mover(), engine.spanning_writes(), connections_),
-      turn_batches_(std::make_unique<TurnBatches>()),
       parking_(std::make_unique<PopParking>(engine, pause_)),
       direct_requests_(std::make_unique<DirectRequests>(engine)),
       forwarder_(std::make_unique<Forwarder>(engine, engine.sharded<&forwarder_of>(), turn_limit_)),
-      peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
+      peer_requests_(std::make_unique<PeerRequests>(engine)),
       services_{connections_,
                 turn_input_,
                 {engine.access(),
@@ -186,7 +184,7 @@ void SessionTable::run_turn() {
   if (env_.clustered()) definitions_.check();
   turn_input_.run();
   direct_requests_->end_turn();
-  turn_batches_->start();
+  peer_requests_->start_runs();
   forwarder_->flush();  // A node that has become a lone one no longer flushes its links.
 }
 

@@ -1,7 +1,5 @@
 // Requests of different connections that reach a leader in one turn share a run, and still
 // end independently of each other.
-#include "quorate/dispatch/routing/turn_batches.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <memory>

@@ -34,7 +34,6 @@ class Forwarder;
 class PeerRequests;
 class PopParking;
 class ShardEngine;
-class TurnBatches;
 
 class SessionTable final : public ConnectedClients {
  public:
@@ -124,7 +123,6 @@ class SessionTable final : public ConnectedClients {
   DefinitionRefresh definitions_{env_};
   PlacementGate gate_;
   CompletedScripts completed_scripts_;
-  std::unique_ptr<TurnBatches> turn_batches_;
   std::unique_ptr<PopParking> parking_;
   std::unique_ptr<DirectRequests> direct_requests_;
   std::unique_ptr<Forwarder> forwarder_;

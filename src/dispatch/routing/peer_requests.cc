@@ -10,7 +10,6 @@
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_codec.h"
-#include "quorate/dispatch/routing/turn_batches.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 
@@ -21,6 +20,9 @@ namespace {
 constexpr size_t kKeptArgumentsMax = 1024;
 // Responses are sent early once they reach this size, so that flow control on the link sees them.
 constexpr size_t kCollectedBytesMax = size_t{64} << 10;
+// A run of this size takes no further batch, so that its prefetched keys fit into the CPU's cache.
+constexpr size_t kSharedRequests = 48;
+constexpr size_t kSharedBytes = size_t{8} * 1024;
 
 // Adds the commands in `body` to the last batch of `run`. Returns false if it is malformed.
 bool decode_peer_requests(std::string_view body, BatchRun& run,
@@ -137,6 +139,25 @@ void PeerRequests::receive(cluster::PeerService service, const object::NodeId& f
   }
 }
 
+BatchRun& PeerRequests::open_run(const object::NodeId& peer) {
+  if (!runs_.empty()) {
+    BatchRun& last = *runs_.back();
+    const bool has_room = last.size() < kSharedRequests && last.encoded().size() < kSharedBytes;
+    if (has_room && last.peer() == peer) return last;
+  }
+  BatchRun& run = *runs_.emplace_back(std::make_shared<BatchRun>(env_));
+  // Reserve more than the limits, because the last batch usually exceeds them.
+  run.reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
+  run.set_peer(peer);
+  return run;
+}
+
+void PeerRequests::start_runs() {
+  while (!runs_.empty()) {
+    for (const auto& run : std::exchange(runs_, {})) run->start();
+  }
+}
+
 void PeerRequests::add_batch(const std::shared_ptr<Call>& call, std::string_view request,
                              const coordinator::ReceiptId& receipt) {
   const size_t index = call->places.size();
@@ -144,7 +165,7 @@ void PeerRequests::add_batch(const std::shared_ptr<Call>& call, std::string_view
   object::ByteReader in(request);
   const BatchId id{in.varint(), in.varint(), in.varint()};
   if (!in.ok() || id.connection == 0) return;
-  BatchRun& run = *batches_.open(env_, call->from);
+  BatchRun& run = open_run(call->from);
   place = {&run, run.add_batch(), run.size()};
   const bool decoded = decode_peer_requests(in.raw(in.remaining()), run, args_);
   if (args_.capacity() > kKeptArgumentsMax) args_ = std::vector<std::string_view>();

@@ -1,6 +1,6 @@
 // BatchRun owns copies of requests and runs them on the shard of their keys.
 //
-// A run has one batch of requests, or one batch for each of several senders (TurnBatches). A batch
+// A run has one batch of requests, or one batch for each of several senders (PeerRequests). A batch
 // ends when its requests have run and their changes have committed or timed out. It never waits for
 // a batch of another connection.
 //

@@ -18,6 +18,11 @@
 // A claim is the 1-based index of a ReceiptId that batches of the call share, or 0 for no receipt.
 // A batch's receipt number is that ID's number plus the index of the batch.
 //
+// The batches of one turn (pass of the event loop) go into a few shared BatchRuns, one batch per
+// sender, and start at the end of the turn. So memory is allocated and the commit is awaited once
+// per run instead of once per connection, and the cache misses of different connections overlap.
+// Runs are kept small, because a batch that has to wait keeps the memory of its whole run.
+//
 // Decoding validates all input. A whole batch is malformed, and gets no response, if a command is
 // unknown, has no key, or belongs to another shard. Thread: the shard's.
 #pragma once
@@ -33,7 +38,6 @@
 namespace quorate::redis {
 
 class DispatchEnv;
-class TurnBatches;
 
 inline constexpr uint8_t kBatchEndingMask = 0x0f;
 // The batch was sent for another term than the leader's current one.
@@ -49,11 +53,12 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 
 class PeerRequests {
  public:
-  // Each request becomes a batch in a run of `batches`. REQUIRES: both outlive it.
-  PeerRequests(DispatchEnv& env, TurnBatches& batches) : env_(env), batches_(batches) {}
+  explicit PeerRequests(DispatchEnv& env) : env_(env) {}
 
   // REQUIRES: this object lives as long as requests arrive.
   void serve(cluster::PeerCalls& calls);
+  // Starts the runs of this turn, in the order in which they were opened.
+  void start_runs();
   void flush();
 
  private:
@@ -61,12 +66,14 @@ class PeerRequests {
 
   void receive(cluster::PeerService service, const object::NodeId& from, std::string_view body,
                cluster::PeerCalls::Reply reply);
+  // Returns the run to which the caller adds a batch of that node.
+  BatchRun& open_run(const object::NodeId& peer);
   void add_batch(const std::shared_ptr<Call>& call, std::string_view request,
                  const coordinator::ReceiptId& receipt);
   void respond(const std::shared_ptr<Call>& call, size_t index);
 
   DispatchEnv& env_;
-  TurnBatches& batches_;
+  std::vector<std::shared_ptr<BatchRun>> runs_;    // These have not started yet.
   std::vector<std::shared_ptr<Call>> responding_;  // These have responses that are not sent yet.
   std::vector<std::string_view> args_;             // scratch
 };

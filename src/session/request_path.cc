@@ -1,5 +1,6 @@
 #include "quorate/session/request_path.h"
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 
@@ -30,9 +31,8 @@ uint64_t RequestPath::tracking_origin(const Request& request) const {
   bool is_wanted = wants_next_reads(*client_.tracking);
   bool has_scripts = runs_script(*request.spec);
   if (client_.transaction != nullptr && request.spec->code == CommandCode::exec) {
-    const RequestCopies& queued = client_.transaction->commands;
-    for (size_t i = 0; i < queued.size(); ++i) {
-      const CommandSpec& spec = *queued.request(i).spec;
+    for (const Request& queued : client_.transaction->commands.requests()) {
+      const CommandSpec& spec = *queued.spec;
       is_wanted = is_wanted || spec.code == CommandCode::client_caching;
       has_scripts = has_scripts || runs_script(spec);
     }
@@ -106,11 +106,9 @@ bool RequestPath::passes_pause(const Request& request, bool writes) {
 bool RequestPath::is_exempt_from_pause(const Request& request) const {
   if (!services_.pause.exempts(request)) return false;
   if (client_.transaction == nullptr) return true;
-  const RequestCopies& queued = client_.transaction->commands;
-  for (size_t i = 0; i < queued.size(); ++i) {
-    if (!services_.pause.exempts(queued.request(i))) return false;
-  }
-  return true;
+  return std::ranges::all_of(client_.transaction->commands.requests(), [&](const Request& queued) {
+    return services_.pause.exempts(queued);
+  });
 }
 
 // ---- start

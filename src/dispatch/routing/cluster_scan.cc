@@ -39,12 +39,10 @@ void ClusterScan::start(DispatchEnv& env, const Request& request, Finish finish)
 
 ClusterScan::ClusterScan(DispatchEnv& env, const Request& request, Finish finish)
     : env_(env),
+      request_(request),
       finish_(std::move(finish)),
       deadline_us_(now_us() + kScanTimeoutUs),
-      unsettled_deadline_us_(now_us() + kUnsettledTimeoutUs) {
-  request_.add(request);
-  request_.seal();
-}
+      unsettled_deadline_us_(now_us() + kUnsettledTimeoutUs) {}
 
 runtime::Async<void> ClusterScan::run() {
   const auto cursor = parse_cursor(request_.request(0).args[kCursorArg]);

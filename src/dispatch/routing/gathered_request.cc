@@ -48,12 +48,11 @@ void GatheredRequest::start(DispatchEnv& env, const Request& request, Missing mi
 GatheredRequest::GatheredRequest(DispatchEnv& env, const Request& request, Missing missing,
                                  Done done, const object::SlotSet& slots)
     : env_(env),
+      request_(request),
       missing_(missing),
       done_(std::move(done)),
       reply_(request.spec->gather, env.random()),
       remaining_(slots) {
-  request_.add(request);
-  request_.seal();
   deadline_us_ = now_us() + timeout_us();
   unsettled_deadline_us_ = now_us() + kUnsettledTimeoutUs;
 }

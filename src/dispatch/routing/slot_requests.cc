@@ -106,9 +106,7 @@ enum class Slots : uint8_t { any, settled };
 // The request is copied before the first suspension, so the caller need not keep its arguments.
 Async<void> run_part(DispatchEnv& env, Request request, object::SlotSet slots, Slots required,
                      PartDone done) {
-  RequestCopies copies;
-  copies.add(request);
-  copies.seal();
+  const RequestCopies copies(request);
   request = copies.request(0);
   request.slots = &slots;
   OutputBuffer part;

@@ -61,8 +61,7 @@ DistributedTransaction::DistributedTransaction(DispatchEnv& origin, Request requ
       run_per_key_(std::move(run_per_key)),
       databases_(origin.databases()) {
   request.has_scripts = false;  // The commands inherit the flags, and are no EXEC themselves.
-  request_.add(request);
-  request_.seal();
+  request_ = RequestCopies(request);
 }
 
 Async<void> DistributedTransaction::run() {

@@ -38,9 +38,10 @@ class OptimisticRead {
  public:
   OptimisticRead(DispatchEnv& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                  RunPerKey run_per_key)
-      : origin_(origin), sink_(std::move(sink)), run_per_key_(std::move(run_per_key)) {
-    request_.add(request);
-    request_.seal();
+      : origin_(origin),
+        request_(request),
+        sink_(std::move(sink)),
+        run_per_key_(std::move(run_per_key)) {
     keys_.reserve(request.keys.size());
     for (const object::Key& key : request_.request(0).keys) keys_.push_back({key});
   }

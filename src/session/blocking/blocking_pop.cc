@@ -89,12 +89,11 @@ BlockingPop::BlockingPop(const Parts& parts, const Request& request, bool tried)
     : parts_(parts),
       connection_(parts.connection),
       env_(connection_.env()),
+      copies_(request),
       finish_(connection_.defer()),
       invalidations_before_(invalidations_of(connection_.client())),
       is_uncounted_(tried) {
   parts_.current = this;
-  copies_.add(request);
-  copies_.seal();
   keys_.resize(request.spec->pops_first ? request.keys.size() : 1);
   for (KeyState& each : keys_) each.due = !tried;
   since_ms_ = env_.loop().clock().wall_ms();

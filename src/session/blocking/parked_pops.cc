@@ -94,9 +94,7 @@ void ParkedPops::wait_for(const PopRef& pop, size_t part) {
 
 void ParkedPops::stop_waiting(Pop& pop, PopStatus status) {
   if (std::exchange(pop.status, status) != PopStatus::waiting) return;
-  for (size_t part = 0; part < pop.parts.size(); ++part) {
-    env_.key_waits().remove(pop.parts.request(part).keys[0], pop.id);
-  }
+  for (const Request& part : pop.parts.requests()) env_.key_waits().remove(part.keys[0], pop.id);
   if (pop.collector) return;
   notify_(pop.from, status == PopStatus::released ? PopRequest::released : PopRequest::ran, pop.id);
 }

@@ -104,9 +104,7 @@ bool Pipeline::run_directly(const Request& request) {
 // Takes the reply of a script that has become a distributed transaction. If that transaction is
 // refused, it has had no effect, and the script is routed again.
 Finish Pipeline::defer_script(const Request& request) {
-  const auto copy = std::make_shared<RequestCopies>();
-  copy->add(request);
-  copy->seal();
+  const auto copy = std::make_shared<RequestCopies>(request);
   return [this, copy,
           sink = connection_.defer_to_sink()](const std::function<void(ReplyWriter&)>& write) {
     OutputBuffer reply;

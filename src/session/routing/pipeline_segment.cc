@@ -1,6 +1,7 @@
 #include "session/routing/pipeline_segment.h"
 
 #include <algorithm>
+#include <ranges>
 #include <string>
 
 #include "quorate/cluster/data_format.h"
@@ -39,9 +40,7 @@ bool PipelineSegment::add(const Request& request) {
 // rest. So the next attempt tries about twice as many as the last one has completed.
 runtime::Async<bool> PipelineSegment::run() {
   copies_.seal();
-  std::vector<Request> requests;
-  requests.reserve(copies_.size());
-  for (size_t i = 0; i < copies_.size(); ++i) requests.push_back(copies_.request(i));
+  const std::vector<Request> requests(std::from_range, copies_.requests());
   const bool has_several_groups = same_destination(requests).size() < requests.size();
   size_t window = requests.size();
   for (size_t next = 0; next < requests.size();) {

@@ -315,9 +315,7 @@ bool ScriptRun::meets_moving_keys(const CommandSpec& spec) {
 }
 
 void ScriptRun::wait_for_call(const Request& call) {
-  call_ = RequestCopies();
-  call_.add(call);
-  call_.seal();
+  call_ = RequestCopies(call);
   state_ = State::awaits_keys;
 }
 

@@ -29,8 +29,7 @@ constexpr unsigned kRestartsMax = 50;
 
 void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver, Ended ended) {
   if (run->state_ != State::ended) {
-    run->copies_.add(run->request_);
-    run->copies_.seal();
+    run->copies_ = RequestCopies(run->request_);
     run->request_ = run->copies_.request(0);
   }
   // A script that needs locks and has no lasting effects yet is discarded here. It starts again

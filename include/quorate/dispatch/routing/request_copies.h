@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <ranges>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -22,6 +23,13 @@ namespace quorate::redis {
 
 class RequestCopies {
  public:
+  RequestCopies() = default;
+  // Makes a sealed copy of one request.
+  explicit RequestCopies(const Request& request) {
+    add(request);
+    seal();
+  }
+
   void add(const Request& request) {
     make_room(request_bytes_max(request));
     object::PlaceWriter writer(bytes_.get() + size_);
@@ -87,6 +95,7 @@ class RequestCopies {
   }
   std::string_view encoded() const { return {bytes_.get(), size_}; }
   const Request& request(size_t i) const { return items_[i].request; }
+  auto requests() const { return items_ | std::views::transform(&Item::request); }
 
  private:
   struct Item {

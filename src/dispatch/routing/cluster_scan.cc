@@ -33,10 +33,6 @@ uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
 
 }  // namespace
 
-void ClusterScan::start(DispatchEnv& env, const Request& request, Finish finish) {
-  env.coroutines().start(std::make_unique<ClusterScan>(env, request, std::move(finish)));
-}
-
 ClusterScan::ClusterScan(DispatchEnv& env, const Request& request, Finish finish)
     : env_(env),
       request_(request),

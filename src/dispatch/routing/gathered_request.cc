@@ -225,7 +225,7 @@ void reply_from_cluster(DispatchEnv& env, const Request& request, const ClientSt
     return run_handler(env, request, std::move(finish));
   if (request.spec->has(command_flag::kWrite)) log_flush(env, *request.spec, request.db, client);
   if (request.spec->gather == Gather::pages) {
-    return ClusterScan::start(env, request, std::move(finish));
+    return env.coroutines().start(std::make_unique<ClusterScan>(env, request, std::move(finish)));
   }
   object::SlotSet slots = object::SlotSet::all();
   const ClusterView& view = *env.shard_cluster()->view();

@@ -80,8 +80,7 @@ void serve_node_requests(DispatchEnv& env, cluster::PeerCalls& calls) {
     const auto request = decode_request(in, env, args);
     if (!request || !in.finished() || !request->spec->everywhere) return;
     ++env.statistics().peer_commands;
-    run_for_slots(env, *request, object::SlotSet::all(),
-                  [reply](std::string_view part) { reply(part); });
+    run_for_slots(env, *request, object::SlotSet::all(), reply);
   };
   calls.serve(cluster::PeerService::node_command, serve);
   calls.serve(cluster::PeerService::admin_command, serve);

@@ -179,11 +179,7 @@ void run_for_slots(DispatchEnv& env, const Request& request, const object::SlotS
 void request_for_slots(DispatchEnv& env, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done) {
-  if (!node) {
-    return run_for_settled_slots(
-        env, request, slots,
-        [done = std::move(done)](std::string_view part) mutable { done(part); });
-  }
+  if (!node) return run_for_settled_slots(env, request, slots, std::move(done));
   ++env.statistics().forwarded_commands;
   env.shard_cluster()->calls().call(
       *node, cluster::PeerService::slot_command, encode_slot_request(slots, request),

@@ -40,14 +40,13 @@ class StringOf final : public RdbVisitor {
 // reads during a load, and an interrupted load starts over.
 class FileCommands final : public CommandSource {
  public:
-  FileCommands(SourceFiles files, ShardEnv& env, const runtime::Clock& clock,
-               std::shared_ptr<LoadedFiles> loaded, std::function<void(uint64_t)> progress)
+  FileCommands(SourceFiles files, ShardEnv& env, std::shared_ptr<LoadedFiles> loaded,
+               std::function<void(uint64_t)> progress)
       : files_(std::move(files)),
         env_(env),
         followed_(env.cluster().view().followed()),
         fence_(env.cluster().view().load()),
         keeps_expired_(files_.append_only || followed_),
-        clock_(clock),
         loaded_(std::move(loaded)),
         progress_(std::move(progress)),
         bytes_left_(files_.bytes()) {}
@@ -74,7 +73,7 @@ class FileCommands final : public CommandSource {
   runtime::Status set(CommandFeed& feed, const RdbKey& key);
   // An expired key is kept if later commands, of an AOF or of a master, may still refer to it.
   bool has_expired(const RdbKey& key) const {
-    return !keeps_expired_ && key.expiry_ms != 0 && key.expiry_ms <= clock_.wall_ms();
+    return !keeps_expired_ && key.expiry_ms != 0 && key.expiry_ms <= env_.loop().clock().wall_ms();
   }
   runtime::Status replay_next(CommandFeed& feed);
   void replay(CommandFeed& feed, const AofCommand& command);
@@ -86,7 +85,6 @@ class FileCommands final : public CommandSource {
   const std::optional<cluster::ReplicatedMaster> followed_;  // the files' source
   const std::optional<cluster::LoadState> fence_;
   const bool keeps_expired_;
-  const runtime::Clock& clock_;
   const std::shared_ptr<LoadedFiles> loaded_;
   const std::function<void(uint64_t)> progress_;
   uint64_t bytes_left_;  // in the files that are not finished
@@ -362,8 +360,8 @@ runtime::Status check_libraries(FunctionLibraries& functions,
 std::unique_ptr<runtime::Stream> make_file_loader(ShardEnv& env, SourceFiles files,
                                                   LoadHandler handler) {
   auto loaded = std::make_shared<LoadedFiles>();
-  auto source = std::make_unique<FileCommands>(std::move(files), env, env.loop().clock(), loaded,
-                                               std::move(handler.progress));
+  auto source =
+      std::make_unique<FileCommands>(std::move(files), env, loaded, std::move(handler.progress));
   return std::make_unique<CommandFeed>(
       env, std::move(source),
       [&env, loaded, ended = std::move(handler.ended)](const runtime::Status& status) mutable {

@@ -9,12 +9,10 @@
 
 namespace quorate::redis {
 
-std::function<void(runtime::Task)> LocalClient::loop_poster() {
-  return [&loop = loop_, alive = std::weak_ptr(alive_)](runtime::Task task) {
-    loop.post([alive, task = std::move(task)]() mutable {
-      if (!alive.expired()) task();
-    });
-  };
+void LocalClient::post(runtime::Task task) {
+  loop_.post([alive = std::weak_ptr(alive_), task = std::move(task)]() mutable {
+    if (!alive.expired()) task();
+  });
 }
 
 void LocalClient::start(runtime::StreamHandler& handler) {
@@ -46,7 +44,7 @@ Args LocalClient::replied_request(RequestParser& parser) const {
 
 void LocalClient::go_on() {
   if (std::exchange(send_posted_, true)) return;
-  loop_poster()([this] { send(); });
+  post([this] { send(); });
 }
 
 void LocalClient::send() {
@@ -85,7 +83,7 @@ size_t LocalClient::try_write(std::string_view bytes) {
 void LocalClient::close() {
   if (std::exchange(closed_, true)) return;
   closed();
-  loop_poster()([this] { session_->on_closed(); });
+  post([this] { session_->on_closed(); });
 }
 
 }  // namespace quorate::redis

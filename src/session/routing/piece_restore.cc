@@ -75,8 +75,9 @@ namespace {
 
 class LargeRestore {
  public:
-  LargeRestore(DispatchEnv& origin, const Request& request)
+  LargeRestore(DispatchEnv& origin, const Request& request, Finish finish)
       : origin_(origin),
+        finish_(std::move(finish)),
         restore_(origin, request, KeyLock::Crash::all_or_nothing),
         words_(request.args.begin(), request.args.end()),
         payload_(std::exchange(words_[kPayloadAt], {})) {}
@@ -84,7 +85,7 @@ class LargeRestore {
   // The whole payload is checked first, so that a bad one cannot destroy the old value. If it is
   // bad, RESTORE runs with a short payload that has the same fault. So errors in the options and
   // BUSYKEY are still reported first, as in Redis.
-  KeyLock::Reply run() {
+  runtime::Async<void> run() {
     const uint64_t sum = co_await checksum();
     const auto opened = open_payload(payload_, sum);
     KeyLock::Reply writing;
@@ -94,7 +95,8 @@ class LargeRestore {
     } else {
       writing = write_whole({});
     }
-    co_return co_await writing;
+    const std::string reply = co_await writing;
+    finish_([&](ReplyWriter& writer) { writer.raw(reply); });
   }
 
  private:
@@ -161,18 +163,13 @@ class LargeRestore {
   }
 
   DispatchEnv& origin_;
+  Finish finish_;
   PieceRestore restore_;
   std::vector<std::string> words_;  // without the payload
   std::string payload_;
   bool is_malformed_ = false;
   ValuePieces pieces_;
 };
-
-runtime::Async<void> reply_to_large_restore(std::unique_ptr<LargeRestore> restore, Finish finish) {
-  KeyLock::Reply running = restore->run();
-  const std::string reply = co_await running;
-  finish([&](ReplyWriter& writer) { writer.raw(reply); });
-}
 
 }  // namespace
 
@@ -182,8 +179,7 @@ bool is_large_payload(ShardEnv& env, std::string_view payload) {
 }
 
 void restore_large_payload(DispatchEnv& origin, const Request& request, Finish finish) {
-  origin.coroutines().start(
-      reply_to_large_restore(std::make_unique<LargeRestore>(origin, request), std::move(finish)));
+  origin.coroutines().start(std::make_unique<LargeRestore>(origin, request, std::move(finish)));
 }
 
 }  // namespace quorate::redis

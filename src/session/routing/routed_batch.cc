@@ -70,7 +70,7 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   }
   Item& item = items_.emplace_back();
   item.recipient = std::move(recipient);
-  item.key = key_number(request.keys[0]);
+  item.key = request.keys[0].id();
   item.slot = request.keys[0].slot;
   item.changes = access_of(request) == coordinator::Access::change;
   if (item.changes) {
@@ -81,7 +81,7 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   }
   item.has_several_keys = request.keys.size() > 1;
   item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
-  for (const object::Key& key : request.keys) keys_[key_number(key) % keys_.size()] = true;
+  for (const object::Key& key : request.keys) keys_[key.id() % keys_.size()] = true;
   for (const object::Key& key : request.keys.subspan(1)) other_slots_.push_back(key.slot);
   item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
   if (to_.node) {

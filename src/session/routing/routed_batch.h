@@ -51,7 +51,7 @@ class BatchSender {
 class RoutedBatch : public boost::intrusive::list_base_hook<
                         boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
  public:
-  // The keys that some requests may have changed, by key_number().
+  // The keys that some requests may have changed, by Key::id().
   struct ChangedKeys {
     boost::unordered_flat_set<uint64_t> numbers;
     bool any = false;  // A script or a request with several keys is among them.
@@ -66,7 +66,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const BatchId& id() const { return id_; }
   bool is_sent() const { return sent_; }
   // Whether a request of the batch names the key. Like a Bloom filter, it has false positives.
-  bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
+  bool may_name(const object::Key& key) const { return keys_[key.id() % keys_.size()]; }
   EarlierRequests summary;
   // The Pipeline sets this for a read whose leader is not the destination.
   bool has_replica_reads = false;
@@ -119,7 +119,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   struct Item {
     Recipient recipient;
     size_t position = 0;           // its index in the run, or its offset in message_
-    uint64_t key = 0;              // key_number() of its first key
+    uint64_t key = 0;              // Key::id() of its first key
     uint64_t scripts = 0;          // CompletedScripts::id_of(), for another node
     uint32_t other_slots_end = 0;  // an index in other_slots_
     uint16_t slot = 0;             // the slot of its first key

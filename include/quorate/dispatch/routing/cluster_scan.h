@@ -36,8 +36,6 @@ class ClusterScan {
   static constexpr unsigned kRunsMax = 512;  // large, so that a small key space fits into one page
 
   // REQUIRES: the shard is clustered.
-  static void start(DispatchEnv& env, const Request& request, Finish finish);
-
   ClusterScan(DispatchEnv& env, const Request& request, Finish finish);
   runtime::Async<void> run();
 

@@ -9,8 +9,6 @@
 
 namespace quorate::redis {
 
-inline uint64_t key_number(const object::Key& key) { return key.id(); }
-
 struct Destination {
   std::optional<object::NodeId> node;  // empty for this node
   unsigned shard = 0;

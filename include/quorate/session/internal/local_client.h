@@ -49,9 +49,6 @@ class LocalClient : public runtime::Stream {
   Args replied_request(RequestParser& parser) const;
   // Schedules a call of make_requests() for a later turn.
   void go_on();
-  // Returns a function that any thread may call to post a task to the loop. The task is dropped if
-  // this client no longer exists.
-  std::function<void(runtime::Task)> loop_poster();
 
  private:
   // Adds the next requests, if there are any. It is called when all earlier requests have been
@@ -70,6 +67,8 @@ class LocalClient : public runtime::Stream {
     ++building_.requests;
     ++unanswered_;
   }
+  // Posts the task to the loop. It is dropped if this client no longer exists.
+  void post(runtime::Task task);
   void send();
 
   runtime::Loop& loop_;

@@ -1,6 +1,7 @@
 #include "quorate/session/session_table.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "quorate/dispatch/notifications/maintenance_notifications.h"
 #include "quorate/dispatch/routing/peer_requests.h"
@@ -105,10 +106,7 @@ const ClientState* SessionTable::state_of(uint64_t id) const {
 }
 
 std::vector<uint64_t> SessionTable::ids() const {
-  std::vector<uint64_t> all;
-  all.reserve(sessions_.size());
-  for (const auto& [id, session] : sessions_) all.push_back(id);
-  return all;
+  return sessions_ | std::views::keys | std::ranges::to<std::vector>();
 }
 
 std::string SessionTable::describe(uint64_t id) const {

@@ -357,8 +357,7 @@ runtime::Async<bool> fetch_definitions(ShardEnv& env) {
   }
   const MemberList texts = all_texts_of(*newest);
   if (texts.digest() == view->definitions().digest()) co_return missing == 0;
-  Records records;
-  for (const auto& [name, record] : texts.settings()) records.push_back(record);
+  const Records records(std::from_range, texts.settings() | std::views::values);
   runtime::Future<runtime::Status> storing(env.loop());
   change_settings(env, [records](const auto&) { return records; }, storing.setter());
   const runtime::Status stored = co_await storing;

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/storage/store/consensus/election_store.h"
@@ -52,13 +53,11 @@ Async<void> check_shard(ShardEnv& env, object::SlotSet slots, coordinator::Quoru
 // Fails with the reason unless every shard has all keys of the slots.
 Async<runtime::Result<Promises>> check_settled(ShardEnv& env, const Request& request,
                                                const object::SlotSet& slots) {
-  const runtime::Channel<std::vector<ShardPromises>> checked;
-  env.on_every_shard_async<ShardPromises>(
-      [slots, quorums = request.quorums](ShardEnv& shard, Continuation<ShardPromises> done) {
-        shard.coroutines().start(check_shard(shard, slots, quorums, std::move(done)));
-      },
-      checked.sender());
-  const std::vector<ShardPromises> all = co_await checked;
+  const auto check = [slots, quorums = request.quorums](ShardEnv& shard,
+                                                        Continuation<ShardPromises> done) {
+    shard.coroutines().start(check_shard(shard, slots, quorums, std::move(done)));
+  };
+  const std::vector<ShardPromises> all = co_await ask_shards<ShardPromises>(env, check);
   Promises promises;
   for (const ShardPromises& of_shard : all) {
     if (!of_shard) co_return std::unexpected(of_shard.error());
@@ -75,13 +74,10 @@ bool needs_confirmation(ShardEnv& env, const Request& request) {
 
 // Returns whether this node has led the slots throughout a read.
 Async<bool> confirm_read(ShardEnv& env, const object::SlotSet& slots, Promises before) {
-  const runtime::Channel<std::vector<bool>> confirmed;
-  env.on_every_shard_async<bool>(
-      [slots, before](ShardEnv& shard, Continuation<bool> done) {
-        shard.shard_cluster()->confirm_read(slots, before[shard.shard()], std::move(done));
-      },
-      confirmed.sender());
-  const std::vector<bool> all = co_await confirmed;
+  const auto confirm = [slots, before](ShardEnv& shard, Continuation<bool> done) {
+    shard.shard_cluster()->confirm_read(slots, before[shard.shard()], std::move(done));
+  };
+  const std::vector<bool> all = co_await ask_shards<bool>(env, confirm);
   co_return !std::ranges::contains(all, false);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
@@ -94,10 +95,7 @@ runtime::Async<runtime::Status> ChangeApplier::load_flushed_keys() {
 }
 
 std::vector<uint16_t> ChangeApplier::slots() const {
-  std::vector<uint16_t> slots;
-  slots.reserve(slots_.size());
-  for (const coordinator::SlotChanges& of : slots_) slots.push_back(of.slot);
-  return slots;
+  return {std::from_range, slots_ | std::views::transform(&coordinator::SlotChanges::slot)};
 }
 
 void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&)>& is_locked) {

@@ -1,6 +1,7 @@
 #include "session/blocking/parked_pops.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "quorate/coordinator/election/terms.h"
@@ -151,9 +152,7 @@ void ParkedPops::abandon_reply(uint64_t id) {
 }
 
 void ParkedPops::review() {
-  std::vector<PopRef> all;
-  all.reserve(pops_.size());
-  for (const auto& [id, pop] : pops_) all.push_back(pop);
+  const auto all = pops_ | std::views::values | std::ranges::to<std::vector>();
   for (const PopRef& pop : all) advance(pop);
 }
 

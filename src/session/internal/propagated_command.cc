@@ -53,16 +53,14 @@ std::optional<std::vector<std::string_view>> drop_options(Args command, size_t f
     const PropagatedOption option = option_at(command.subspan(at));
     if (option.words == 0 || at + option.words > command.size()) break;
     if (option.dropped) {
-      const Args kept = command.subspan(copied, at - copied);
-      words.insert(words.end(), kept.begin(), kept.end());
-      words.insert(words.end(), option.replacement.begin(), option.replacement.end());
+      words.append_range(command.subspan(copied, at - copied));
+      words.append_range(option.replacement);
       copied = at + option.words;
     }
     at += option.words;
   }
   if (copied == 0) return std::nullopt;
-  const Args rest = command.subspan(copied);
-  words.insert(words.end(), rest.begin(), rest.end());
+  words.append_range(command.subspan(copied));
   return words;
 }
 

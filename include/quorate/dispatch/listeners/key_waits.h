@@ -78,10 +78,6 @@ class KeyWaits final : private coordinator::KeyListener {
       return std::hash<std::string_view>()(of.second) + of.first;
     }
   };
-  struct NameEqual {
-    using is_transparent = void;
-    bool operator()(const NameView& one, const NameView& other) const { return one == other; }
-  };
   struct Waiter {
     uint64_t id = 0;
     Wake wake;
@@ -108,7 +104,7 @@ class KeyWaits final : private coordinator::KeyListener {
     uint64_t due_us = UINT64_MAX;
     std::unique_ptr<runtime::Timer> timer;
   };
-  using Keys = boost::unordered_flat_map<Name, Waited, NameHash, NameEqual>;
+  using Keys = boost::unordered_flat_map<Name, Waited, NameHash, std::equal_to<>>;
 
   // KeyListener
   void changed(const object::Key& key) override;

@@ -24,6 +24,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -99,15 +101,12 @@ void commit_rules(CommandContext& context, TextChange change) {
 // Only a user with rules about databases has that field, so that the reply for any other is
 // Redis's.
 void write_selector(ReplyWriter& reply, const AclSelector& selector, bool with_databases) {
-  for (const auto& [name, value] : {std::pair("commands", selector.commands_text()),
-                                    {"keys", selector.keys_text()},
-                                    {"channels", selector.channels_text()}}) {
-    reply.bulk(name);
-    reply.bulk(value);
-  }
+  write_text(reply, "commands", selector.commands_text());
+  write_text(reply, "keys", selector.keys_text());
+  write_text(reply, "channels", selector.channels_text());
   if (!with_databases) return;
-  reply.bulk("databases");
-  reply.bulk(selector.databases().is_empty() ? "" : selector.databases().text());
+  write_text(reply, "databases",
+             selector.databases().is_empty() ? "" : selector.databases().text());
 }
 
 std::string dry_run_text(const AclDenial& denial, const CommandSpec& spec, Args args) {
@@ -128,25 +127,17 @@ std::string dry_run_text(const AclDenial& denial, const CommandSpec& spec, Args 
 void write_log_entry(ReplyWriter& reply, const AclLog::Entry& entry, uint64_t now_ms) {
   constexpr double kMsPerSecond = 1000;
   reply.map(10);
-  reply.bulk("count");
-  reply.integer(static_cast<int64_t>(entry.count));
-  for (const auto& [name, value] : {std::pair("reason", &entry.event.reason),
-                                    {"context", &entry.event.context},
-                                    {"object", &entry.event.object},
-                                    {"username", &entry.event.user}}) {
-    reply.bulk(name);
-    reply.bulk(*value);
-  }
+  write_number(reply, "count", entry.count);
+  write_text(reply, "reason", entry.event.reason);
+  write_text(reply, "context", entry.event.context);
+  write_text(reply, "object", entry.event.object);
+  write_text(reply, "username", entry.event.user);
   reply.bulk("age-seconds");
   reply.double_(static_cast<double>(now_ms - std::min(now_ms, entry.updated_ms)) / kMsPerSecond);
-  reply.bulk("client-info");
-  reply.bulk(entry.event.client);
-  for (const auto& [name, value] : {std::pair("entry-id", entry.id),
-                                    {"timestamp-created", entry.created_ms},
-                                    {"timestamp-last-updated", entry.updated_ms}}) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(value));
-  }
+  write_text(reply, "client-info", entry.event.client);
+  write_number(reply, "entry-id", entry.id);
+  write_number(reply, "timestamp-created", entry.created_ms);
+  write_number(reply, "timestamp-last-updated", entry.updated_ms);
 }
 
 // The members of a cluster keep all users anyway.
@@ -268,8 +259,7 @@ void acl_getuser_command(CommandContext& context) {
   reply.bulk(user->enabled() ? "on" : "off");
   if (user->needs_no_password()) reply.bulk("nopass");
   reply.bulk("passwords");
-  reply.array(user->passwords().size());
-  for (const std::string& digest : user->passwords()) reply.bulk(digest);
+  write_text_array(reply, user->passwords());
   write_selector(reply, user->selectors().front(), with_databases);
   reply.bulk("selectors");
   reply.array(user->selectors().size() - 1);
@@ -339,8 +329,7 @@ void acl_cat_command(CommandContext& context) {
     if (spec.subcommands.empty()) add(spec);
     std::ranges::for_each(spec.subcommands, add);
   }
-  context.reply.array(names.size());
-  for (const std::string_view name : names) context.reply.bulk(name);
+  write_text_array(context.reply, names);
 }
 
 void acl_genpass_command(CommandContext& context) {

@@ -26,6 +26,7 @@
 #include "quorate/runtime/words.h"
 
 #include "commands/admin/reconfiguration_commands.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -204,18 +205,12 @@ void cluster_links_command(CommandContext& context) {
         reply.array(links.size());
         for (const ClusterLinkStats& link : links) {
           reply.map(6);
-          reply.bulk("direction");
-          reply.bulk(link.outgoing ? "to" : "from");
-          reply.bulk("node");
-          reply.bulk(object::node_id_text(link.node));
-          reply.bulk("create-time");
-          reply.integer(static_cast<int64_t>(link.created_ms));
-          reply.bulk("events");
-          reply.bulk(link.queued_bytes == 0 ? "r" : "rw");
-          reply.bulk("send-buffer-allocated");
-          reply.integer(static_cast<int64_t>(link.queued_bytes));
-          reply.bulk("send-buffer-used");
-          reply.integer(static_cast<int64_t>(link.queued_bytes));
+          write_text(reply, "direction", link.outgoing ? "to" : "from");
+          write_text(reply, "node", object::node_id_text(link.node));
+          write_number(reply, "create-time", link.created_ms);
+          write_text(reply, "events", link.queued_bytes == 0 ? "r" : "rw");
+          write_number(reply, "send-buffer-allocated", link.queued_bytes);
+          write_number(reply, "send-buffer-used", link.queued_bytes);
         }
       });
 }
@@ -269,8 +264,7 @@ void cluster_getkeysinslot_command(CommandContext& context) {
           return reply.error("ERR the keys could not be read from disk: " +
                              keys.status.error().message);
         }
-        reply.array(keys.names.size());
-        for (const std::string& name : keys.names) reply.bulk(name);
+        write_text_array(reply, keys.names);
       });
 }
 
@@ -329,8 +323,7 @@ void cluster_replicas_command(CommandContext& context) {
     return context.reply.error("ERR Unknown node " + std::string(context.args[2]));
   }
   const auto lines = context.env.cluster().replicas(view.find(*node), requester_of(context));
-  context.reply.array(lines.size());
-  for (const std::string& line : lines) context.reply.bulk(line);
+  write_text_array(context.reply, lines);
 }
 
 // There is nothing to do: the member list is always saved before it takes effect.

@@ -12,6 +12,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/events.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -36,8 +38,7 @@ void dyn_colocate_command(CommandContext& context) {
     const cluster::Colocation& state = engine.placement().state();
     const auto& rules =
         (state.stage == cluster::Colocation::Stage::closed ? state.rules : state.next_rules).all();
-    context.reply.array(rules.size());
-    for (const std::string& rule : rules) context.reply.bulk(rule);
+    write_text_array(context.reply, rules);
     return;
   }
   const bool adds = same_name(args[1], "ADD");

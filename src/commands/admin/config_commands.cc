@@ -25,6 +25,7 @@
 #include "quorate/scripts/script_library.h"
 
 #include "commands/admin/reconfiguration_commands.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -235,13 +236,7 @@ void config_get_command(CommandContext& context) {
       [patterns = arguments_of(context)](ServerControl& control) {
         return matching(control.settings(), patterns);
       },
-      [](ReplyWriter& reply, const Pairs& found) {
-        reply.map(found.size());
-        for (const auto& [name, value] : found) {
-          reply.bulk(name);
-          reply.bulk(value);
-        }
-      });
+      [](ReplyWriter& reply, const Pairs& found) { write_text_map(reply, found); });
 }
 
 void config_set_command(CommandContext& context) {

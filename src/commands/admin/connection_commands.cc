@@ -16,6 +16,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -78,16 +80,11 @@ void reply_hello(CommandContext& context) {
   ReplyWriter reply(context.reply.buffer(), client.protocol);
   const std::string& zone = context.env.settings().availability_zone;
   reply.map(zone.empty() ? 7 : 8);
-  reply.bulk("server");
-  reply.bulk("redis");
-  reply.bulk("version");
-  reply.bulk(context.env.control().info().redis_version);
-  reply.bulk("proto");
-  reply.integer(client.protocol);
-  reply.bulk("id");
-  reply.integer(static_cast<int64_t>(client.id));
-  reply.bulk("mode");
-  reply.bulk(mode_for(context));
+  write_text(reply, "server", "redis");
+  write_text(reply, "version", context.env.control().info().redis_version);
+  write_number(reply, "proto", client.protocol);
+  write_number(reply, "id", client.id);
+  write_text(reply, "mode", mode_for(context));
   reply.bulk("role");
   const bool is_listed_as_replica =
       context.env.settings().redirects && listed_master(context.env.cluster().view()) != nullptr;
@@ -95,8 +92,7 @@ void reply_hello(CommandContext& context) {
   reply.bulk("modules");
   reply_module_list(reply, context.env.commands());
   if (zone.empty()) return;
-  reply.bulk("availability_zone");
-  reply.bulk(zone);
+  write_text(reply, "availability_zone", zone);
 }
 
 void ping_command(CommandContext& context) {

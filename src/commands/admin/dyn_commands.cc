@@ -18,6 +18,7 @@
 
 #include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -26,16 +27,6 @@ using cluster::ClusterView;
 using cluster::Liveness;
 
 constexpr uint64_t kRepairUs = 3'600'000'000;
-
-void write_text(ReplyWriter& reply, std::string_view name, std::string_view value) {
-  reply.bulk(name);
-  reply.bulk(value);
-}
-
-void write_number(ReplyWriter& reply, std::string_view name, uint64_t value) {
-  reply.bulk(name);
-  reply.integer(static_cast<int64_t>(value));
-}
 
 void write_ids(ReplyWriter& reply, const ClusterView& view, uint16_t slot) {
   const auto list = view.preference_list(slot);

@@ -8,6 +8,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -17,15 +19,12 @@ void reply_events(ReplyWriter& reply, const std::vector<runtime::Event>& events)
   reply.array(events.size());
   for (const runtime::Event& event : events) {
     reply.map(6);
-    reply.bulk("time-ms");
-    reply.integer(static_cast<int64_t>(event.time_ms));
-    for (const std::string_view text : std::initializer_list<std::string_view>{
-             "node", event.node, "kind", runtime::name_of(event.kind), "severity",
-             runtime::name_of(event.severity), "text", event.text}) {
-      reply.bulk(text);
-    }
-    reply.bulk("outage-ms");
-    reply.integer(static_cast<int64_t>(event.outage_ms));
+    write_number(reply, "time-ms", event.time_ms);
+    write_text(reply, "node", event.node);
+    write_text(reply, "kind", runtime::name_of(event.kind));
+    write_text(reply, "severity", runtime::name_of(event.severity));
+    write_text(reply, "text", event.text);
+    write_number(reply, "outage-ms", event.outage_ms);
   }
 }
 

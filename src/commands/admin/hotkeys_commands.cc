@@ -18,6 +18,8 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -125,26 +127,23 @@ void write_hot_key_report(ReplyWriter& reply, const HotKeyReport& report) {
   const auto [by_cpu, by_net] = options.tracks;
   const auto& [cpu, net] = report.metrics;
   const bool selects = !options.slots.empty(), samples = selects && options.sample_ratio > 1;
-  const auto field = [&reply](std::string_view name, uint64_t value) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(value));
-  };
+
   reply.array(1);
   reply.map(7U + (selects ? 2 : 0) + (samples ? 2 : 0) + (by_cpu ? 3 : 0) + (by_net ? 2 : 0));
-  field("tracking-active", report.active ? 1 : 0);
-  field("sample-ratio", options.sample_ratio);
+  write_number(reply, "tracking-active", report.active ? 1 : 0);
+  write_number(reply, "sample-ratio", options.sample_ratio);
   write_selected_slots(reply, options.slots);
-  if (samples) field("sampled-commands-selected-slots-us", cpu.of_sampled);
-  if (selects) field("all-commands-selected-slots-us", cpu.of_selected_slots);
-  field("all-commands-all-slots-us", cpu.of_all);
-  if (samples) field("net-bytes-sampled-commands-selected-slots", net.of_sampled);
-  if (selects) field("net-bytes-all-commands-selected-slots", net.of_selected_slots);
-  field("net-bytes-all-commands-all-slots", net.of_all);
-  field("collection-start-time-unix-ms", options.started_ms);
-  field("collection-duration-ms", report.duration_ms);
-  if (by_cpu) field("total-cpu-time-user-ms", report.user_cpu_ms);
-  if (by_cpu) field("total-cpu-time-sys-ms", report.system_cpu_ms);
-  if (by_net) field("total-net-bytes", net.of_sampled);
+  if (samples) write_number(reply, "sampled-commands-selected-slots-us", cpu.of_sampled);
+  if (selects) write_number(reply, "all-commands-selected-slots-us", cpu.of_selected_slots);
+  write_number(reply, "all-commands-all-slots-us", cpu.of_all);
+  if (samples) write_number(reply, "net-bytes-sampled-commands-selected-slots", net.of_sampled);
+  if (selects) write_number(reply, "net-bytes-all-commands-selected-slots", net.of_selected_slots);
+  write_number(reply, "net-bytes-all-commands-all-slots", net.of_all);
+  write_number(reply, "collection-start-time-unix-ms", options.started_ms);
+  write_number(reply, "collection-duration-ms", report.duration_ms);
+  if (by_cpu) write_number(reply, "total-cpu-time-user-ms", report.user_cpu_ms);
+  if (by_cpu) write_number(reply, "total-cpu-time-sys-ms", report.system_cpu_ms);
+  if (by_net) write_number(reply, "total-net-bytes", net.of_sampled);
   if (by_cpu) write_hot_keys(reply, "by-cpu-time-us", cpu.keys.top(options.count));
   if (by_net) write_hot_keys(reply, "by-net-bytes", net.keys.top(options.count));
 }

@@ -13,6 +13,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/value/stored_object.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -93,14 +95,10 @@ void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const ShardEnv& en
   reply.array(keys.size());
   for (const LargeKey& key : keys) {
     reply.map(4);
-    reply.bulk("key");
-    reply.bulk(key.name);
-    reply.bulk("db");
-    reply.integer(static_cast<int64_t>(env.databases().shown(key.db)));
-    reply.bulk("type");
-    reply.bulk(env.commands().types().of(key.type).name);
-    reply.bulk("bytes");
-    reply.integer(static_cast<int64_t>(key.bytes));
+    write_text(reply, "key", key.name);
+    write_number(reply, "db", env.databases().shown(key.db));
+    write_text(reply, "type", env.commands().types().of(key.type).name);
+    write_number(reply, "bytes", key.bytes);
   }
 }
 

@@ -19,6 +19,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -128,8 +130,7 @@ void reply_histogram(const coordinator::LatencyHistogram& times, ReplyWriter& re
     before = below;
   }
   reply.map(2);
-  reply.bulk("calls");
-  reply.integer(static_cast<int64_t>(times.total()));
+  write_number(reply, "calls", times.total());
   reply.bulk("histogram_usec");
   reply.map(buckets.size());
   for (const auto& [bound, count] : buckets) {

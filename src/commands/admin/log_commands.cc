@@ -17,6 +17,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -63,8 +65,7 @@ void reply_entry(const LoggedCommand& command, ReplyWriter& reply) {
   reply.integer(static_cast<int64_t>(command.id));
   reply.integer(static_cast<int64_t>(command.ended_s));
   reply.integer(static_cast<int64_t>(command.amount));
-  reply.array(command.args.size());
-  for (const std::string& arg : command.args) reply.bulk(arg);
+  write_text_array(reply, command.args);
   reply.bulk(command.client_address);
   reply.bulk(command.client_name);
 }

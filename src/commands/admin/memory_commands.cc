@@ -21,6 +21,8 @@
 #include "quorate/runtime/allocator.h"
 #include "quorate/storage/table/table.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -62,15 +64,6 @@ void with_memory_use(CommandContext& context,
       });
 }
 
-// Writes integer fields of MEMORY STATS.
-void reply_fields(ReplyWriter& reply,
-                  std::initializer_list<std::pair<std::string_view, uint64_t>> fields) {
-  for (const auto& [name, value] : fields) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(value));
-  }
-}
-
 void reply_ratio(ReplyWriter& reply, std::string_view name, double ratio) {
   reply.bulk(name);
   reply.double_(ratio);
@@ -84,9 +77,9 @@ void reply_databases(const ShardStats& shards, ReplyWriter& reply) {
     if (shards.databases[stored].keys == 0) continue;
     reply.bulk("db." + std::to_string(db));
     reply.map(3);
-    reply_fields(reply, {{"overhead.hashtable.main", shards.cells[stored] * sizeof(storage::Cell)},
-                         {"overhead.hashtable.expires", 0},
-                         {"overhead.hashtable.slot-to-keys", 0}});
+    write_number(reply, "overhead.hashtable.main", shards.cells[stored] * sizeof(storage::Cell));
+    write_number(reply, "overhead.hashtable.expires", 0);
+    write_number(reply, "overhead.hashtable.slot-to-keys", 0);
   }
 }
 
@@ -101,37 +94,35 @@ void reply_memory_stats(const MemoryUse& use, ReplyWriter& reply) {
     databases += counts.keys == 0 ? 0 : 1;
   }
   reply.map(kFieldsBefore + databases + kFieldsBehind);
-  reply_fields(reply, {{"peak.allocated", process.peak},
-                       {"total.allocated", used},
-                       {"startup.allocated", use.startup_bytes},
-                       {"replication.backlog", 0},
-                       {"clients.slaves", 0},
-                       {"clients.normal", use.shards.client_bytes},
-                       {"cluster.links", 0},
-                       {"aof.buffer", use.shards.journal_memory_bytes},
-                       {"lua.caches", use.shards.script_bytes},
-                       {"functions.caches", use.shards.library_bytes}});
+  write_number(reply, "peak.allocated", process.peak);
+  write_number(reply, "total.allocated", used);
+  write_number(reply, "startup.allocated", use.startup_bytes);
+  write_number(reply, "replication.backlog", 0);
+  write_number(reply, "clients.slaves", 0);
+  write_number(reply, "clients.normal", use.shards.client_bytes);
+  write_number(reply, "cluster.links", 0);
+  write_number(reply, "aof.buffer", use.shards.journal_memory_bytes);
+  write_number(reply, "lua.caches", use.shards.script_bytes);
+  write_number(reply, "functions.caches", use.shards.library_bytes);
   reply_databases(use.shards, reply);
-  reply_fields(reply, {{"overhead.total", used - use.dataset()},
-                       {"keys.count", keys},
-                       {"keys.bytes-per-key", keys == 0 ? 0 : net / keys},
-                       {"dataset.bytes", use.dataset()}});
+  write_number(reply, "overhead.total", used - use.dataset());
+  write_number(reply, "keys.count", keys);
+  write_number(reply, "keys.bytes-per-key", keys == 0 ? 0 : net / keys);
+  write_number(reply, "dataset.bytes", use.dataset());
   reply_ratio(reply, "dataset.percentage", percent(use.dataset(), net));
   reply_ratio(reply, "peak.percentage", percent(used, process.peak));
-  reply_fields(reply, {{"allocator.allocated", used},
-                       {"allocator.active", process.active},
-                       {"allocator.resident", process.mapped}});
+  write_number(reply, "allocator.allocated", used);
+  write_number(reply, "allocator.active", process.active);
+  write_number(reply, "allocator.resident", process.mapped);
   const auto reply_share = [&](const std::string& name, uint64_t a, uint64_t b) {
     reply_ratio(reply, name + ".ratio", quotient(a, b));
-    reply.bulk(name + ".bytes");
-    reply.integer(over(a, b));
+    write_number(reply, name + ".bytes", over(a, b));
   };
   reply_share("allocator-fragmentation", process.active, used);
   reply_share("allocator-rss", process.mapped, process.active);
   reply_share("rss-overhead", process.resident, process.mapped);
   reply_ratio(reply, "fragmentation", quotient(process.resident, used));
-  reply.bulk("fragmentation.bytes");
-  reply.integer(over(process.resident, used));
+  write_number(reply, "fragmentation.bytes", over(process.resident, used));
 }
 
 // The thresholds are those of Redis. Source: Redis 7.2 getMemoryDoctorReport.

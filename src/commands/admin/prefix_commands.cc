@@ -16,6 +16,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/admin/prefix_sample.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,13 +24,10 @@ namespace {
 constexpr size_t kShownPrefixes = 20, kBasePrefixBytesMax = 1024;
 
 void write_share_fields(ReplyWriter& reply, const PrefixShare& share) {
-  for (const auto& [name, number] :
-       {std::pair("keys", share.keys), std::pair("bytes", share.bytes),
-        std::pair("keys-without-expiry", share.keys_without_expiry),
-        std::pair("bytes-without-expiry", share.bytes_without_expiry)}) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(number));
-  }
+  write_number(reply, "keys", share.keys);
+  write_number(reply, "bytes", share.bytes);
+  write_number(reply, "keys-without-expiry", share.keys_without_expiry);
+  write_number(reply, "bytes-without-expiry", share.bytes_without_expiry);
 }
 
 void write_prefixes(ReplyWriter& reply, PrefixSample sample) {
@@ -41,18 +39,14 @@ void write_prefixes(ReplyWriter& reply, PrefixSample sample) {
   for (const auto& [prefix, share] : rows) all.add(share);
   reply.map(7);
   write_share_fields(reply, all);
-  reply.bulk("sampled-keys");
-  reply.integer(static_cast<int64_t>(sample.sampled_keys));
-  reply.bulk("keys-on-disk");
-  reply.integer(static_cast<int64_t>(sample.keys_on_disk));
+  write_number(reply, "sampled-keys", sample.sampled_keys);
+  write_number(reply, "keys-on-disk", sample.keys_on_disk);
   reply.bulk("prefixes");
   reply.array(rows.size());
   for (const auto& [prefix, share] : rows) {
     reply.map(6);
-    reply.bulk("prefix");
-    reply.bulk(prefix.second);
-    reply.bulk("db");
-    reply.integer(prefix.first);
+    write_text(reply, "prefix", prefix.second);
+    write_number(reply, "db", prefix.first);
     write_share_fields(reply, share);
   }
 }

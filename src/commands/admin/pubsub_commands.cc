@@ -21,6 +21,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -140,18 +142,14 @@ void reply_channels(CommandContext& context, Topic topic) {
   engine_of(context).subscriptions().visit(topic, [&](std::string_view name) {
     if (context.args.size() < 3 || glob_match(context.args[2], name)) names.emplace(name);
   });
-  const auto write = [](ReplyWriter& reply, const auto& all) {
-    reply.array(all.size());
-    for (const std::string& name : all) reply.bulk(name);
-  };
   if (context.slots != nullptr || !acts_as_one_server(engine_of(context))) {
-    return write(context.reply, names);
+    return write_text_array(context.reply, names);
   }
   run_on_other_nodes(engine_of(context), context.request())
-      .then([names = std::move(names), write,
+      .then([names = std::move(names),
              finish = context.defer()](const NodeResponses& others) mutable {
         for (const NodeResponse& other : others) add_names(other.bytes(), names);
-        finish([&](ReplyWriter& reply) { write(reply, names); });
+        finish([&](ReplyWriter& reply) { write_text_array(reply, names); });
       });
 }
 

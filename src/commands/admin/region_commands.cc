@@ -10,6 +10,8 @@
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -24,32 +26,23 @@ void dyn_link_command(CommandContext& context) {
 }
 
 void write_region_link(ReplyWriter& reply, std::string_view region, const RegionLinkStats& link) {
-  const std::pair<std::string_view, int64_t> numbers[] = {
-      {"lag-ms", link.lag_ms},
-      {"queued-bytes", link.queued_bytes},
-      {"slots-behind", link.slots_behind},
-      {"clock-skew-ms", link.clock_skew_ms},
-      {"round-trip-ms", link.round_trip_ms},
-      {"sent-bytes", link.sent_bytes},
-      {"received-bytes", link.received_bytes},
-  };
-  reply.map(3 + std::size(numbers));
-  for (const std::string_view text : std::initializer_list<std::string_view>{
-           "region", region, "state", link_state_text(link.state), "error", link.error}) {
-    reply.bulk(text);
-  }
-  for (const auto& [name, number] : numbers) {
-    reply.bulk(name);
-    reply.integer(number);
-  }
+  reply.map(10);
+  write_text(reply, "region", region);
+  write_text(reply, "state", link_state_text(link.state));
+  write_text(reply, "error", link.error);
+  write_number(reply, "lag-ms", link.lag_ms);
+  write_number(reply, "queued-bytes", link.queued_bytes);
+  write_number(reply, "slots-behind", link.slots_behind);
+  write_number(reply, "clock-skew-ms", link.clock_skew_ms);
+  write_number(reply, "round-trip-ms", link.round_trip_ms);
+  write_number(reply, "sent-bytes", link.sent_bytes);
+  write_number(reply, "received-bytes", link.received_bytes);
 }
 
 void reply_regions(ReplyWriter& reply, const ShardEnv& env, const RegionStats& stats) {
   reply.map(3);
-  reply.bulk("region");
-  reply.bulk(env.settings().region.name);
-  reply.bulk("stage");
-  reply.bulk(region_stage_text(env.cluster().view().regions().identity.stage));
+  write_text(reply, "region", env.settings().region.name);
+  write_text(reply, "stage", region_stage_text(env.cluster().view().regions().identity.stage));
   reply.bulk("links");
   reply.array(stats.links.size());
   for (const auto& [region, link] : stats.links) write_region_link(reply, region, link);

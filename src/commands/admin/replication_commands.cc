@@ -24,6 +24,8 @@
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -133,10 +135,8 @@ void dyn_leftout_command(CommandContext& context) {
   if (context.args.size() != 1) return context.reply.error(kSyntaxError);
   const cluster::LeftOut& counts = context.env.cluster().view().left_out();
   context.reply.map(2);
-  context.reply.bulk("commands");
-  context.reply.integer(static_cast<int64_t>(counts.commands));
-  context.reply.bulk("keys");
-  context.reply.integer(static_cast<int64_t>(counts.keys));
+  write_number(context.reply, "commands", counts.commands);
+  write_number(context.reply, "keys", counts.keys);
 }
 
 std::string_view state_text(const ReplicatedMaster& master, MasterLinkStats::Link link) {

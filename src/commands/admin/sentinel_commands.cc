@@ -20,6 +20,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -109,11 +111,7 @@ void reply_node(CommandContext& context, ClusterView::Place place, std::string_v
       {"master-host", master.ip},
       {"master-port", std::to_string(master.port)},
   };
-  context.reply.map(std::size(fields));
-  for (const auto& [name, value] : fields) {
-    context.reply.bulk(name);
-    context.reply.bulk(value);
-  }
+  write_text_map(context.reply, fields);
 }
 
 void reply_master(CommandContext& context) {

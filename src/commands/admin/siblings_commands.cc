@@ -15,6 +15,7 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "commands/generic/dyn_options.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -104,21 +105,15 @@ std::string text_of(const Version& version) {
 void reply_version(CommandContext& context, const Version& version) {
   const object::Actor& actor = *context.space.actors().actor(version.dot.actor);
   ReplyWriter& reply = context.reply;
-  const auto number = [&](std::string_view name, int64_t value) {
-    reply.bulk(name);
-    reply.integer(value);
-  };
   reply.map(7);
-  reply.bulk("value");
-  reply.bulk(text_of(version));
-  reply.bulk("kind");
-  reply.bulk(version.kind == object::Kind::counter ? "increments" : "value");
-  reply.bulk("node");
-  reply.bulk(object::node_id_text(actor.node));
-  number("epoch", actor.epoch);
-  number("n", static_cast<int64_t>(version.dot.n));
-  number("time-ms", static_cast<int64_t>(object::hlc_ms(version.hlc)));
-  number("expiry-ms", version.expiry_ms == 0 ? -1 : static_cast<int64_t>(version.expiry_ms));
+  write_text(reply, "value", text_of(version));
+  write_text(reply, "kind", version.kind == object::Kind::counter ? "increments" : "value");
+  write_text(reply, "node", object::node_id_text(actor.node));
+  write_number(reply, "epoch", actor.epoch);
+  write_number(reply, "n", version.dot.n);
+  write_number(reply, "time-ms", object::hlc_ms(version.hlc));
+  write_number(reply, "expiry-ms",
+               version.expiry_ms == 0 ? -1 : static_cast<int64_t>(version.expiry_ms));
 }
 
 void dyn_get_command(CommandContext& context) {

@@ -15,6 +15,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -126,8 +128,7 @@ void cluster_slot_stats_command(CommandContext& context) {
           reply.array(2);
           reply.integer(of.slot);
           reply.map(1);
-          reply.bulk("key-count");
-          reply.integer(static_cast<int64_t>(of.keys));
+          write_number(reply, "key-count", of.keys);
         }
       });
 }

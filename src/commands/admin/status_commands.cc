@@ -16,6 +16,7 @@
 
 #include "commands/admin/database_diagnosis.h"
 #include "commands/admin/diagnosis.h"
+#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -44,11 +45,10 @@ void write_status_problems(const std::vector<Problem>& problems, ReplyWriter& re
   reply.array(problems.size());
   for (const Problem& problem : problems) {
     reply.map(4);
-    for (const std::string_view text : std::initializer_list<std::string_view>{
-             "severity", runtime::name_of(problem.severity), "problem", problem.headline, "advice",
-             problem.advice, "command", problem.command}) {
-      reply.bulk(text);
-    }
+    write_text(reply, "severity", runtime::name_of(problem.severity));
+    write_text(reply, "problem", problem.headline);
+    write_text(reply, "advice", problem.advice);
+    write_text(reply, "command", problem.command);
   }
 }
 
@@ -70,10 +70,7 @@ void write_status_member(const ClusterStatus& status, const MemberReport& member
       {"disk-free-bytes", "disk_free_bytes"},  {"disk-total-bytes", "disk_total_bytes"},
   };
   reply.map(std::size(texts) + std::size(kNumbers) + 1);
-  for (const auto& [name, text] : texts) {
-    reply.bulk(name);
-    reply.bulk(text);
-  }
+  for (const auto& [name, text] : texts) write_text(reply, name, text);
   for (const auto& [name, field] : kNumbers) {
     reply.bulk(name);
     if (member.report.has(field)) {
@@ -82,43 +79,29 @@ void write_status_member(const ClusterStatus& status, const MemberReport& member
       reply.null();
     }
   }
-  reply.bulk("lag-ms");
-  reply.integer(static_cast<int64_t>(status.lag_ms(member)));
+  write_number(reply, "lag-ms", status.lag_ms(member));
 }
 
 void write_status_database(const DatabaseStatus& database, ReplyWriter& reply) {
-  const std::pair<std::string_view, uint64_t> numbers[] = {
-      {"db", database.number},
-      {"memory-bytes", database.bytes},
-      {"maxmemory-bytes", database.bytes_max},
-      {"hits", database.hits},
-      {"misses", database.misses},
-      {"evicted-keys", database.evicted_keys},
-  };
-  reply.map(std::size(numbers) + 1);
-  for (const auto& [name, number] : numbers) {
-    reply.bulk(name);
-    reply.integer(static_cast<int64_t>(number));
-  }
-  reply.bulk("policy");
-  reply.bulk(database.policy);
+  reply.map(7);
+  write_number(reply, "db", database.number);
+  write_number(reply, "memory-bytes", database.bytes);
+  write_number(reply, "maxmemory-bytes", database.bytes_max);
+  write_number(reply, "hits", database.hits);
+  write_number(reply, "misses", database.misses);
+  write_number(reply, "evicted-keys", database.evicted_keys);
+  write_text(reply, "policy", database.policy);
 }
 
 void write_status(const ClusterStatus& status, ReplyWriter& reply) {
   const std::vector<Problem> problems = diagnose(status);
   const bool healthy = problems.empty() || problems.front().severity == Problem::Severity::notice;
   reply.map(5);
-  reply.bulk("healthy");
-  reply.integer(healthy ? 1 : 0);
+  write_number(reply, "healthy", healthy ? 1 : 0);
   reply.bulk("problems");
   write_status_problems(problems, reply);
   reply.bulk("summary");
-  const auto summary = status.summary();
-  reply.map(summary.size());
-  for (const auto& [name, text] : summary) {
-    reply.bulk(name);
-    reply.bulk(text);
-  }
+  write_text_map(reply, status.summary());
   reply.bulk("nodes");
   reply.array(status.members.size());
   for (const MemberReport& member : status.members) write_status_member(status, member, reply);

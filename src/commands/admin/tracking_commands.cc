@@ -14,6 +14,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/session_table.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -195,11 +197,9 @@ void client_trackinginfo_command(CommandContext& context) {
   reply.bulk("flags");
   reply.set(flags.size());
   for (const std::string_view flag : flags) reply.bulk(flag);
-  reply.bulk("redirect");
-  reply.integer(redirect_of(*context.client));
+  write_number(reply, "redirect", redirect_of(*context.client));
   reply.bulk("prefixes");
-  reply.array(tracking.prefixes.size());
-  for (const std::string& prefix : tracking.prefixes) reply.bulk(prefix);
+  write_text_array(reply, tracking.prefixes);
 }
 
 // ---- the table's entries

@@ -26,6 +26,8 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/session/scripting/script_run.h"
 
+#include "commands/generic/reply_parts.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -119,16 +121,13 @@ std::optional<std::string> collision(ShardEngine& engine, const LoadedLibraries&
 
 void write_library(ReplyWriter& reply, const FunctionLibrary& library, bool with_code) {
   reply.map(with_code ? 4 : 3);
-  reply.bulk("library_name");
-  reply.bulk(library.name);
-  reply.bulk("engine");
-  reply.bulk("LUA");
+  write_text(reply, "library_name", library.name);
+  write_text(reply, "engine", "LUA");
   reply.bulk("functions");
   reply.array(library.functions.size());
   for (const auto& [script, description] : library.functions) {
     reply.map(3);
-    reply.bulk("name");
-    reply.bulk(script->name);
+    write_text(reply, "name", script->name);
     reply.bulk("description");
     if (description) {
       reply.bulk(*description);
@@ -143,8 +142,7 @@ void write_library(ReplyWriter& reply, const FunctionLibrary& library, bool with
     }
   }
   if (!with_code) return;
-  reply.bulk("library_code");
-  reply.bulk(library.code);
+  write_text(reply, "library_code", library.code);
 }
 
 // A running script that has exceeded the busy threshold.
@@ -168,13 +166,10 @@ void write_busy_script(ReplyWriter& reply, const std::optional<BusyScript>& runn
   reply.bulk("running_script");
   if (!running) return reply.null();
   reply.map(3);
-  reply.bulk("name");
-  reply.bulk(running->name);
+  write_text(reply, "name", running->name);
   reply.bulk("command");
-  reply.array(running->command.size());
-  for (const std::string& word : running->command) reply.bulk(word);
-  reply.bulk("duration_ms");
-  reply.integer(static_cast<int64_t>(running->us / 1000));
+  write_text_array(reply, running->command);
+  write_number(reply, "duration_ms", running->us / 1000);
 }
 
 // A cluster client sends a change of the libraries to each master, but the first has already
@@ -268,10 +263,8 @@ void function_stats_command(CommandContext& context) {
         reply.map(1);
         reply.bulk("LUA");
         reply.map(2);
-        reply.bulk("libraries_count");
-        reply.integer(static_cast<int64_t>(libraries));
-        reply.bulk("functions_count");
-        reply.integer(static_cast<int64_t>(functions));
+        write_number(reply, "libraries_count", libraries);
+        write_number(reply, "functions_count", functions);
       });
 }
 

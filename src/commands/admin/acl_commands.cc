@@ -25,6 +25,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -350,8 +351,6 @@ void acl_genpass_command(CommandContext& context) {
   context.reply.bulk(object::to_hex(bytes).substr(0, digits));
 }
 
-void acl_help_command(CommandContext& context) { reply_help(context.reply, "ACL", kAclHelp); }
-
 // ---- the table's entries
 
 using command_flag::kAdmin;
@@ -393,8 +392,7 @@ constexpr CommandSpec kAclSubcommands[] = {
                 "O(N) for a user with N passwords and rules",
                 "Describes one user's flags, password hashes and permissions.",
                 {.history = kGetUserHistory}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &acl_help_command, "", "6.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kAclHelp>("6.0.0"),
     CommandSpec("list", 2, kAdmin | kOfAnyone, {}, &acl_list_command, "", "6.0.0", kPerUser,
                 "Returns each user as one line of an ACL file."),
     CommandSpec("load", 2, kAdmin | kOfAnyone, {}, &acl_load_command, "", "6.0.0", kPerUser,
@@ -416,9 +414,8 @@ constexpr CommandSpec kAclSubcommands[] = {
 };
 
 constexpr CommandSpec kAclCommands[] = {
-    CommandSpec("acl", -2, 0, {}, nullptr, "", "6.0.0", "Varies with the subcommand.",
-                "Groups the commands that manage users and permissions.",
-                {.subcommands = kAclSubcommands}),
+    container_spec("acl", kAclSubcommands, "6.0.0",
+                   "Groups the commands that manage users and permissions."),
 };
 
 }  // namespace

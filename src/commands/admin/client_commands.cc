@@ -22,6 +22,7 @@
 
 #include "commands/admin/client_filter.h"
 #include "commands/admin/pause_commands.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -117,8 +118,7 @@ void set_flag(CommandContext& context, bool& flag) {
   context.reply.ok();
 }
 
-constexpr std::array<std::string_view, 65> kClientHelp{
-    "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+constexpr std::array<std::string_view, 62> kClientHelp{
     "CACHING (YES|NO)",
     "    Opt the next command in to (OPTIN) or out of (OPTOUT) key tracking.",
     "GETREDIR",
@@ -181,8 +181,6 @@ constexpr std::array<std::string_view, 65> kClientHelp{
     "    End a client's blocking command as a timeout would (default), or with an error.",
     "UNPAUSE",
     "    End a PAUSE early.",
-    "HELP",
-    "    Show this text.",
 };
 
 // The only capability is "redirect". Only the filter CAPA uses it, because no node redirects
@@ -338,15 +336,9 @@ void client_unblock_command(CommandContext& context) {
       });
 }
 
-void client_help_command(CommandContext& context) {
-  context.reply.array(kClientHelp.size());
-  for (const std::string_view line : kClientHelp) context.reply.simple(line);
-}
-
 // ---- the table's entries
 
 using command_flag::kAdmin;
-using command_flag::kAllowBusy;
 using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kNoScript;
@@ -385,8 +377,7 @@ constexpr CommandSpec kClientSubcommands[] = {
     CommandSpec("getname", 2, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_getname_command, "", "2.6.9", "O(1)",
                 "Returns what CLIENT SETNAME has set."),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &client_help_command, "", "5.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kClientHelp>("5.0.0"),
     CommandSpec("id", 2, kNoScript | kLoading | kStale | kConstantTime, {}, &client_id_command, "",
                 "5.0.0", "O(1)", "Returns the number that identifies this connection."),
     CommandSpec("info", 2, kNoScript | kLoading | kStale | kConstantTime, {}, &client_info_command,
@@ -453,9 +444,8 @@ constexpr CommandSpec kClientSubcommands[] = {
 };
 
 constexpr CommandSpec kClientCommands[] = {
-    CommandSpec("client", -2, 0, {}, nullptr, "", "2.4.0", "Varies with the subcommand.",
-                "Groups the commands that inspect and control connections.",
-                {.subcommands = kClientSubcommands}),
+    container_spec("client", kClientSubcommands, "2.4.0",
+                   "Groups the commands that inspect and control connections."),
 };
 
 }  // namespace

@@ -27,6 +27,7 @@
 
 #include "commands/admin/reconfiguration_commands.h"
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -167,10 +168,6 @@ struct SlotKeys {
   std::vector<std::string> names;
   runtime::Status status;
 };
-
-void cluster_help_command(CommandContext& context) {
-  reply_help(context.reply, "CLUSTER", kClusterHelp);
-}
 
 void cluster_myid_command(CommandContext& context) {
   context.reply.bulk(context.env.control().info().node_id);
@@ -402,8 +399,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
                 &cluster_getkeysinslot_command, "slot:integer count:integer", "3.0.0",
                 "O(N) for N returned keys", "Lists up to a given number of keys of one slot.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &cluster_help_command, "",
-                "5.0.0", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kClusterHelp>("5.0.0"),
     CommandSpec("info", 2, kStale | kConstantTime, {}, &cluster_info_command, "", "3.0.0", "O(1)",
                 "Reports the cluster's health and size as this node sees them.",
                 {.tips = kNondeterministicTips}),
@@ -467,9 +463,8 @@ constexpr CommandSpec kClusterClusterCommands[] = {
     CommandSpec("asking", 1, kFast | kConstantTime, {}, &asking_command, "", "3.0.0", "O(1)",
                 "Lets the next command run on this node without a redirection.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("cluster", -2, 0, {}, nullptr, "", "3.0.0", "Varies with the subcommand.",
-                "Groups the commands for cluster membership and slots.",
-                {.subcommands = kClusterSubcommands}),
+    container_spec("cluster", kClusterSubcommands, "3.0.0",
+                   "Groups the commands for cluster membership and slots."),
     CommandSpec("readonly", 1, kLoading | kStale | kFast | kConstantTime, {}, &readonly_command, "",
                 "3.0.0", "O(1)",
                 "Lets this connection read from a slot's replicas without a redirection.",

@@ -8,6 +8,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -48,10 +50,6 @@ void command_getkeysandflags_command(CommandContext& context) {
   reply_command_getkeysandflags(context.env.commands(), context.args, context.reply);
 }
 
-void command_help_command(CommandContext& context) {
-  reply_help(context.reply, "COMMAND", kCommandHelp);
-}
-
 void command_info_command(CommandContext& context) {
   reply_command_info(context.env.commands(), context.args, context.reply);
 }
@@ -86,9 +84,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
                 "command arg?*", "7.0.0", "O(N) for a command line of N arguments",
                 "Tells which arguments of a command line are keys, and how each is used.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &command_help_command, "",
-                "5.0.0", "O(1)", "Lists the subcommands with their syntax.",
-                {.categories = acl_category::kConnection}),
+    help_spec<kCommandHelp>("5.0.0", {.categories = acl_category::kConnection}),
     CommandSpec("info", -2, kLoading | kStale, {}, &command_info_command, "command-name?*",
                 "2.8.13", "O(N) for N described commands",
                 "Describes the arity, flags and key positions of commands.",

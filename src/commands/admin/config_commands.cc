@@ -26,6 +26,7 @@
 
 #include "commands/admin/reconfiguration_commands.h"
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -272,10 +273,6 @@ void config_rewrite_command(CommandContext& context) {
       context, [](ServerControl& control) { return control.settings().rewrite(); }, &reply_status);
 }
 
-void config_help_command(CommandContext& context) {
-  reply_help(context.reply, "CONFIG", kConfigHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kAdmin;
@@ -297,8 +294,7 @@ constexpr CommandSpec kConfigSubcommands[] = {
                 "parameter*", "2.0.0", "O(N) for N patterns",
                 "Reads the directives whose names match glob patterns.",
                 {.history = kConfigGetHistory}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &config_help_command, "", "5.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kConfigHelp>("5.0.0"),
     CommandSpec("resetstat", 2, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
                 &config_resetstat_command, "", "2.0.0", "O(1)",
                 "Sets the counters of INFO back to zero.", {.tips = kAllNodesSucceedTips}),
@@ -313,9 +309,8 @@ constexpr CommandSpec kConfigSubcommands[] = {
 };
 
 constexpr CommandSpec kConfigCommands[] = {
-    CommandSpec("config", -2, 0, {}, nullptr, "", "2.0.0", "Varies with the subcommand.",
-                "Groups the commands that read and change the configuration.",
-                {.subcommands = kConfigSubcommands}),
+    container_spec("config", kConfigSubcommands, "2.0.0",
+                   "Groups the commands that read and change the configuration."),
 };
 
 }  // namespace

@@ -19,6 +19,7 @@
 #include "quorate/protocol/table/command_table.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -242,22 +243,19 @@ void hotkeys_get_command(CommandContext& context) {
       report_hot_keys(engine_of(context), context.slots != nullptr, context.defer()));
 }
 
-void hotkeys_help_command(CommandContext& context) {
-  constexpr std::string_view kLines[] = {
-      "START METRICS <count> [CPU] [NET] [<option> ...]",
-      "    Start to track keys by the time and by the network bytes of their commands.",
-      "    * COUNT <k>: Report this many keys, from 1 to 64. The default is 10.",
-      "    * DURATION <seconds>: Stop after this time.",
-      "    * SAMPLE <ratio>: Track a command with the probability 1/<ratio>.",
-      "    * SLOTS <count> <slot> ...: Track only the keys of these slots of a cluster.",
-      "STOP",
-      "    Stop tracking, and keep the results.",
-      "GET",
-      "    Return the results.",
-      "RESET",
-      "    Discard the results. Tracking must have stopped."};
-  reply_help(context.reply, "HOTKEYS", kLines);
-}
+constexpr std::string_view kHotKeysHelp[] = {
+    "START METRICS <count> [CPU] [NET] [<option> ...]",
+    "    Start to track keys by the time and by the network bytes of their commands.",
+    "    * COUNT <k>: Report this many keys, from 1 to 64. The default is 10.",
+    "    * DURATION <seconds>: Stop after this time.",
+    "    * SAMPLE <ratio>: Track a command with the probability 1/<ratio>.",
+    "    * SLOTS <count> <slot> ...: Track only the keys of these slots of a cluster.",
+    "STOP",
+    "    Stop tracking, and keep the results.",
+    "GET",
+    "    Return the results.",
+    "RESET",
+    "    Discard the results. Tracking must have stopped."};
 
 // ---- the table's entries
 
@@ -271,9 +269,7 @@ constexpr CommandSpec kHotKeysSubcommands[] = {
                 "", "8.6.0", "O(K) for K returned keys",
                 "Returns the hottest keys for each metric of HOTKEYS START.",
                 {.tips = kHotKeysGetTips, .everywhere = true}),
-    CommandSpec(
-        "help", 2, command_flag::kLoading | command_flag::kStale | command_flag::kConstantTime, {},
-        &hotkeys_help_command, "", "8.6.1", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kHotKeysHelp>("8.6.1"),
     CommandSpec("reset", 2, kHotKeysFlags | command_flag::kConstantTime, {}, &hotkeys_reset_command,
                 "", "8.6.0", "O(1)", "Discards the hot keys that were found.",
                 {.tips = kHotKeysTips, .everywhere = true}),
@@ -289,8 +285,8 @@ constexpr CommandSpec kHotKeysSubcommands[] = {
 };
 
 constexpr CommandSpec kHotKeysCommands[] = {
-    CommandSpec("hotkeys", -2, 0, {}, nullptr, "", "8.6.0", "Varies with the subcommand.",
-                "Groups the commands that find hot keys.", {.subcommands = kHotKeysSubcommands}),
+    container_spec("hotkeys", kHotKeysSubcommands, "8.6.0",
+                   "Groups the commands that find hot keys."),
 };
 
 }  // namespace

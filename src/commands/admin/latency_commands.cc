@@ -20,6 +20,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -238,15 +239,9 @@ void latency_histogram_command(CommandContext& context) {
       });
 }
 
-void latency_help_command(CommandContext& context) {
-  reply_help(context.reply, "LATENCY", kLatencyHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kStale;
 
 constexpr std::string_view kTipsOfEachNode[] = {
     "nondeterministic_output",
@@ -261,8 +256,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
     CommandSpec("graph", 3, kDiagnosis | kConstantTime, {}, &latency_graph_command, "event",
                 "2.8.13", "O(1)", "Draws one event's latency spikes as ASCII art.",
                 {.tips = kTipsOfEachNode}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &latency_help_command, "",
-                "2.8.13", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kLatencyHelp>("2.8.13"),
     CommandSpec("histogram", -2, kDiagnosis, {}, &latency_histogram_command, "command?*", "7.0.0",
                 "O(N) for N reported commands",
                 "Reports a cumulative histogram of execution times for each command.",
@@ -279,8 +273,8 @@ constexpr CommandSpec kLatencySubcommands[] = {
 };
 
 constexpr CommandSpec kLatencyCommands[] = {
-    CommandSpec("latency", -2, 0, {}, nullptr, "", "2.8.13", "Varies with the subcommand.",
-                "Groups the commands that report latency.", {.subcommands = kLatencySubcommands}),
+    container_spec("latency", kLatencySubcommands, "2.8.13",
+                   "Groups the commands that report latency."),
 };
 
 }  // namespace

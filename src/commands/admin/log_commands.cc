@@ -18,6 +18,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -123,10 +124,6 @@ void slowlog_get_command(CommandContext& context) {
 void slowlog_len_command(CommandContext& context) { reply_length(context, CommandLog::slow); }
 void slowlog_reset_command(CommandContext& context) { reset(context, CommandLog::slow); }
 
-void slowlog_help_command(CommandContext& context) {
-  reply_help(context.reply, "SLOWLOG", kSlowlogHelp);
-}
-
 void commandlog_get_command(CommandContext& context) {
   const auto count = shown_argument(context, 2);
   const auto log = count ? log_argument(context) : std::nullopt;
@@ -139,10 +136,6 @@ void commandlog_len_command(CommandContext& context) {
 
 void commandlog_reset_command(CommandContext& context) {
   if (const auto log = log_argument(context)) reset(context, *log);
-}
-
-void commandlog_help_command(CommandContext& context) {
-  reply_help(context.reply, "COMMANDLOG", kCommandLogHelp);
 }
 
 // ---- the table's entries
@@ -175,8 +168,7 @@ constexpr CommandSpec kCommandLogSubcommands[] = {
                 "8.1.0", "O(N) for N returned entries",
                 "Lists the newest slow commands, large requests or large replies.",
                 {.tips = kOfAllNodesTips}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &commandlog_help_command, "",
-                "8.1.0", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kCommandLogHelp>("8.1.0"),
     CommandSpec("len", 3, kAdmin | kLoading | kStale | kConstantTime, {}, &commandlog_len_command,
                 kLogType, "8.1.0", "O(1)", "Counts the entries of one command log.",
                 {.tips = kSumOfAllNodesTips}),
@@ -190,8 +182,7 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
                 &slowlog_get_command, "count:integer?", "2.2.12", "O(N) for N returned entries",
                 "Lists the most recent slow commands.",
                 {.tips = kOfAllNodesTips, .history = kSlowlogGetHistory}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &slowlog_help_command, "",
-                "6.2.0", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kSlowlogHelp>("6.2.0"),
     CommandSpec("len", 2, kAdmin | kLoading | kStale | kConstantTime, {}, &slowlog_len_command, "",
                 "2.2.12", "O(1)", "Tells how many slow commands are logged.",
                 {.tips = kSumOfAllNodesTips}),
@@ -201,13 +192,11 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
 };
 
 constexpr CommandSpec kLogCommands[] = {
-    CommandSpec(
-        "commandlog", -2, 0, {}, nullptr, "", "8.1.0", "Varies with the subcommand.",
-        "Groups the commands for the logs of slow commands, large requests and large replies.",
-        {.subcommands = kCommandLogSubcommands}),
-    CommandSpec("slowlog", -2, 0, {}, nullptr, "", "2.2.12", "Varies with the subcommand.",
-                "Groups the commands that read and empty the slow log.",
-                {.subcommands = kSlowlogSubcommands}),
+    container_spec(
+        "commandlog", kCommandLogSubcommands, "8.1.0",
+        "Groups the commands for the logs of slow commands, large requests and large replies."),
+    container_spec("slowlog", kSlowlogSubcommands, "2.2.12",
+                   "Groups the commands that read and empty the slow log."),
 };
 
 }  // namespace

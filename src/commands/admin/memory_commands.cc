@@ -22,6 +22,7 @@
 #include "quorate/storage/table/table.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -191,21 +192,14 @@ void memory_purge_command(CommandContext& context) {
       [](ReplyWriter& reply, bool) { reply.ok(); });
 }
 
-void memory_help_command(CommandContext& context) {
-  reply_help(context.reply, "MEMORY", kMemoryHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kStale;
 
 constexpr CommandSpec kMemorySubcommands[] = {
     CommandSpec("doctor", 2, kConstantTime, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
                 "Explains in prose where memory is being wasted.", {.tips = kInfoTips}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &memory_help_command, "", "4.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kMemoryHelp>("4.0.0"),
     CommandSpec("malloc-stats", 2, 0, {}, &memory_malloc_stats_command, "", "4.0.0",
                 "Grows with the size of the heap.", "Passes on the allocator's own report.",
                 {.tips = kInfoTips}),
@@ -217,9 +211,8 @@ constexpr CommandSpec kMemorySubcommands[] = {
 };
 
 constexpr CommandSpec kMemoryCommands[] = {
-    CommandSpec("memory", -2, 0, {}, nullptr, "", "4.0.0", "Varies with the subcommand.",
-                "Groups the commands that report and release memory.",
-                {.subcommands = kMemorySubcommands}),
+    container_spec("memory", kMemorySubcommands, "4.0.0",
+                   "Groups the commands that report and release memory."),
 };
 
 }  // namespace

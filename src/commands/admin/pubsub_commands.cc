@@ -22,6 +22,7 @@
 #include "quorate/regions/shard_regions.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -224,10 +225,6 @@ void pubsub_numpat_command(CommandContext& context) {
       static_cast<int64_t>(engine_of(context).subscriptions().names(Topic::pattern)));
 }
 
-void pubsub_help_command(CommandContext& context) {
-  reply_help(context.reply, "PUBSUB", kPubsubHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kConstantTime;
@@ -252,8 +249,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
     CommandSpec("channels", -2, kAsks, {}, &pubsub_channels_command, "pattern:pattern?", "2.8.0",
                 "O(N) for N channels with subscribers", "Lists the channels that have subscribers.",
                 {.everywhere = true}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &pubsub_help_command, "", "6.2.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kPubsubHelp>("6.2.0"),
     CommandSpec("numpat", 2, kAsks | kConstantTime, {}, &pubsub_numpat_command, "", "2.8.0", "O(1)",
                 "Counts the distinct patterns that have subscribers."),
     CommandSpec("numsub", -2, kAsks, {}, &pubsub_numsub_command, "channel?*", "2.8.0",
@@ -273,9 +269,8 @@ constexpr CommandSpec kPubsubCommands[] = {
     CommandSpec("publish", 3, kPublishes, {}, &publish_command, "channel message", "2.0.0",
                 "O(N+M) for N recipients and M subscribed patterns",
                 "Delivers a message to a channel's subscribers on all nodes."),
-    CommandSpec("pubsub", -2, 0, {}, nullptr, "", "2.8.0", "Varies with the subcommand.",
-                "Groups the commands that inspect subscriptions.",
-                {.subcommands = kPubsubSubcommands}),
+    container_spec("pubsub", kPubsubSubcommands, "2.8.0",
+                   "Groups the commands that inspect subscriptions."),
     CommandSpec("punsubscribe", -1, kSubscribes, {}, &punsubscribe_command, "pattern:pattern?*",
                 "2.0.0", "O(N) for N patterns",
                 "Cancels the named pattern subscriptions, or all of them."),

@@ -21,6 +21,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -194,9 +195,8 @@ constexpr CommandSpec kSentinelSubcommands[] = {
 };
 
 constexpr CommandSpec kSentinelCommands[] = {
-    CommandSpec("sentinel", -2, 0, {}, nullptr, "", "2.8.4", "Varies with the subcommand.",
-                "Groups the commands with which Sentinel clients discover a node.",
-                {.subcommands = kSentinelSubcommands}),
+    container_spec("sentinel", kSentinelSubcommands, "2.8.4",
+                   "Groups the commands with which Sentinel clients discover a node."),
 };
 
 }  // namespace

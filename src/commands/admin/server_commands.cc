@@ -21,6 +21,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -33,6 +35,8 @@ constexpr std::array<std::string_view, 4> kDebugHelp{
     "SLEEP <seconds>",
     "    Answer after <seconds>. Decimals allowed. Other clients are served meanwhile.",
 };
+
+constexpr std::array<std::string_view, 2> kModuleHelp{"LIST", "    Name the built-in modules."};
 
 constexpr std::string_view kSaveInProgress = "ERR Background save already in progress";
 
@@ -221,11 +225,6 @@ void module_list_command(CommandContext& context) {
   reply_module_list(context.reply, context.env.commands());
 }
 
-void module_help_command(CommandContext& context) {
-  constexpr std::array<std::string_view, 2> kLines{"LIST", "    Name the built-in modules."};
-  reply_help(context.reply, "MODULE", kLines);
-}
-
 // A maze of random diagonals, as home computers drew it in one line of BASIC.
 void lolwut_command(CommandContext& context) {
   constexpr size_t kColumns = 40, kRows = 6;
@@ -314,8 +313,7 @@ constexpr HistoryEntry kShutdownHistory[] = {
 };
 
 constexpr CommandSpec kModuleSubcommands[] = {
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &module_help_command, "", "5.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kModuleHelp>("5.0.0"),
     CommandSpec("list", 2, kAdmin | kNoScript | kConstantTime, {}, &module_list_command, "",
                 "4.0.0", "O(1)", "Names the built-in modules.",
                 {.tips = kNondeterministicOrderTips}),
@@ -341,9 +339,8 @@ constexpr CommandSpec kServerServerCommands[] = {
     CommandSpec("lolwut", -1, kReadonly | kFast | kConstantTime, {}, &lolwut_command,
                 "VERSION=version:integer?", "5.0.0", "O(1)",
                 "Draws a random maze above the server's version."),
-    CommandSpec("module", -2, 0, {}, nullptr, "", "4.0.0", "Varies with the subcommand.",
-                "Groups the commands that describe the built-in modules.",
-                {.subcommands = kModuleSubcommands}),
+    container_spec("module", kModuleSubcommands, "4.0.0",
+                   "Groups the commands that describe the built-in modules."),
     CommandSpec("save", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &save_command, "",
                 "1.0.0", "O(N) for N stored keys",
                 "Writes an RDB file and replies when it is complete."),

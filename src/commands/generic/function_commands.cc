@@ -27,6 +27,7 @@
 #include "quorate/session/scripting/script_run.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -290,24 +291,13 @@ void function_restore_command(CommandContext& context) {
   change_libraries(context, std::move(changes), std::string(reply::kOk), *policy);
 }
 
-void function_help_command(CommandContext& context) {
-  reply_help(context.reply, "FUNCTION", kFunctionHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
-using command_flag::kLoading;
 using command_flag::kNoScript;
-using command_flag::kStale;
 using command_flag::kWrite;
-
-constexpr std::string_view kListTips[] = {"nondeterministic_output_order"};
-
-constexpr std::string_view kStatsTips[] = {"nondeterministic_output", "request_policy:all_shards",
-                                           "response_policy:special"};
 
 constexpr CommandSpec kFunctionSubcommands[] = {
     CommandSpec("delete", 3, kNoScript | kWrite | kConstantTime, {}, &function_delete_command,
@@ -319,12 +309,12 @@ constexpr CommandSpec kFunctionSubcommands[] = {
     CommandSpec("flush", -2, kNoScript | kWrite, {}, &function_flush_command,
                 "flush-type<ASYNC|SYNC>?", "7.0.0", "O(N) for N libraries",
                 "Removes every function library.", {.tips = kAllNodesSucceedTips}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &function_help_command, "",
-                "7.0.0", "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kFunctionHelp>("7.0.0"),
     CommandSpec("list", -2, kNoScript, {}, &function_list_command,
                 "LIBRARYNAME=library-name-pattern? WITHCODE?", "7.0.0",
                 "O(N) for N listed functions",
-                "Describes the loaded libraries and their functions.", {.tips = kListTips}),
+                "Describes the loaded libraries and their functions.",
+                {.tips = kNondeterministicOrderTips}),
     CommandSpec(
         "load", -3, kNoScript | kWrite | kDenyOom | kConstantTime, {}, &function_load_command,
         "REPLACE? function-code", "7.0.0", "O(1) per byte of library code",
@@ -335,13 +325,12 @@ constexpr CommandSpec kFunctionSubcommands[] = {
         "Loads the libraries that FUNCTION DUMP has encoded.", {.tips = kAllNodesSucceedTips}),
     CommandSpec("stats", 2, kNoScript | kAllowBusy | kConstantTime, {}, &function_stats_command, "",
                 "7.0.0", "O(1)", "Reports the running function and counts libraries and functions.",
-                {.tips = kStatsTips}),
+                {.tips = kInfoTips}),
 };
 
 constexpr CommandSpec kFunctionCommands[] = {
-    CommandSpec("function", -2, 0, {}, nullptr, "", "7.0.0", "Varies with the subcommand.",
-                "Groups the commands that manage function libraries.",
-                {.subcommands = kFunctionSubcommands}),
+    container_spec("function", kFunctionSubcommands, "7.0.0",
+                   "Groups the commands that manage function libraries."),
 };
 
 }  // namespace

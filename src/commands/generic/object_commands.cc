@@ -14,6 +14,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/memory/store_compression.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -72,10 +74,6 @@ void object_refcount_command(CommandContext& context) {
   if (examined(context)) context.reply.integer(1);
 }
 
-void object_help_command(CommandContext& context) {
-  reply_help(context.reply, "OBJECT", kObjectHelp);
-}
-
 void memory_usage_command(CommandContext& context) {
   const Args args = context.args;
   if (args.size() != 3) {
@@ -96,9 +94,7 @@ void memory_usage_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kConstantTime;
-using command_flag::kLoading;
 using command_flag::kReadonly;
-using command_flag::kStale;
 
 constexpr CommandSpec kObjectSubcommands[] = {
     CommandSpec("encoding", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
@@ -108,8 +104,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
     CommandSpec("freq", 3, kReadonly | kConstantTime, kKeyOfSubcommand, &object_freq_command, "key",
                 "4.0.0", "O(1)", "Reads a key's LFU counter.",
                 {.tips = kNondeterministicTips, .on_leader = true}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &object_help_command, "", "6.2.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kObjectHelp>("6.2.0"),
     CommandSpec("idletime", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
                 &object_idletime_command, "key", "2.2.3", "O(1)",
                 "Tells for how many seconds a key has not been used.",
@@ -127,9 +122,8 @@ constexpr CommandSpec kMemoryUsage[] = {
 };
 
 constexpr CommandSpec kObjectCommands[] = {
-    CommandSpec("object", -2, 0, {}, nullptr, "", "2.2.3", "Varies with the subcommand.",
-                "Groups the commands that inspect a key's metadata.",
-                {.subcommands = kObjectSubcommands}),
+    container_spec("object", kObjectSubcommands, "2.2.3",
+                   "Groups the commands that inspect a key's metadata."),
 };
 
 }  // namespace

@@ -23,6 +23,8 @@
 #include "quorate/session/scripting/script_run.h"
 #include "quorate/storage/store/removal/key_pools.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -333,15 +335,10 @@ void script_show_command(CommandContext& context) {
   context.reply.bulk(script->text);
 }
 
-void script_help_command(CommandContext& context) {
-  reply_help(context.reply, "SCRIPT", kScriptHelp);
-}
-
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
 using command_flag::kConstantTime;
-using command_flag::kLoading;
 using command_flag::kMayReplicate;
 using command_flag::kNoMandatoryKeys;
 using command_flag::kReadonly;
@@ -393,8 +390,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
                 "flush-type<ASYNC|SYNC>?@6.2.0", "2.6.0", "O(N) for N cached scripts",
                 "Empties the script cache on all nodes.",
                 {.tips = kAllNodesSucceedTips, .history = kFlushHistory, .everywhere = true}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &script_help_command, "", "5.0.0",
-                "O(1)", "Lists the subcommands with their syntax."),
+    help_spec<kScriptHelp>("5.0.0"),
     CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
                 &script_kill_command, "", "2.6.0", "O(1)",
                 "Aborts a running script that has not written yet.",
@@ -431,9 +427,8 @@ constexpr CommandSpec kScriptCommands[] = {
     CommandSpec("fcall_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &fcall_command, kFunctionSyntax,
                 "7.0.0", kDependsOnFunction,
                 "Runs a library function that has the flag no-writes."),
-    CommandSpec("script", -2, 0, {}, nullptr, "", "2.6.0", "Varies with the subcommand.",
-                "Groups the commands that manage cached and running scripts.",
-                {.subcommands = kScriptSubcommands}),
+    container_spec("script", kScriptSubcommands, "2.6.0",
+                   "Groups the commands that manage cached and running scripts."),
 };
 
 }  // namespace

@@ -353,12 +353,6 @@ void acl_genpass_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
-
 constexpr Bits kOfAnyone = kNoScript | kLoading | kStale;
 
 constexpr std::string_view kPerUser = "O(N) for N users";

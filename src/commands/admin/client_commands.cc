@@ -338,12 +338,6 @@ void client_unblock_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
-
 constexpr HistoryEntry kClientPauseHistory[] = {
     {"6.2.0", "A pause can be limited to writes."},
 };

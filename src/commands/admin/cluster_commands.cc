@@ -349,14 +349,6 @@ void asking_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kNoAsyncLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
-
 constexpr Bits kChanges = kAdmin | kStale | kNoAsyncLoading;
 
 constexpr HistoryEntry kMeetHistory[] = {

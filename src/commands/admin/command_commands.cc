@@ -60,10 +60,6 @@ void command_list_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kStale;
-
 constexpr HistoryEntry kCommandInfoHistory[] = {
     {"7.0.0", "Without names, every command is described."},
 };

@@ -275,12 +275,6 @@ void config_rewrite_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
-
 constexpr HistoryEntry kConfigGetHistory[] = {
     {"7.0.0", "Several patterns are accepted."},
 };

@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -187,14 +188,6 @@ void reset_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAllowBusy;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kNoAuth;
-using command_flag::kNoScript;
-using command_flag::kStale;
 
 constexpr HistoryEntry kAuthHistory[] = {
     {"6.0.0", "A username can precede the password."},

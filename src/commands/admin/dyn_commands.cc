@@ -19,6 +19,7 @@
 #include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -318,13 +319,6 @@ void dyn_quorum_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
 
 constexpr CommandSpec kDynCommands[] = {
     CommandSpec("dyn.hints", 1, kAdmin | kNoScript | command_flag::kNoMulti, {}, &dyn_hints_command,

@@ -28,6 +28,8 @@
 #include "quorate/session/session_table.h"
 #include "quorate/storage/store/removal/key_pools.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -361,9 +363,6 @@ void info_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kLoading;
-using command_flag::kStale;
 
 constexpr HistoryEntry kInfoHistory[] = {
     {"7.0.0", "Several sections can be named."},

@@ -241,8 +241,6 @@ void latency_histogram_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-
 constexpr std::string_view kTipsOfEachNode[] = {
     "nondeterministic_output",
     "request_policy:all_nodes",

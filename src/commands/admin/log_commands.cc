@@ -140,11 +140,6 @@ void commandlog_reset_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kStale;
-
 constexpr std::string_view kSumOfAllNodesTips[] = {
     "request_policy:all_nodes",
     "response_policy:agg_sum",

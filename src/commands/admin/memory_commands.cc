@@ -194,8 +194,6 @@ void memory_purge_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-
 constexpr CommandSpec kMemorySubcommands[] = {
     CommandSpec("doctor", 2, kConstantTime, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
                 "Explains in prose where memory is being wasted.", {.tips = kInfoTips}),

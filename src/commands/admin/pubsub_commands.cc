@@ -227,14 +227,6 @@ void pubsub_numpat_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kMayReplicate;
-using command_flag::kNoScript;
-using command_flag::kPubsub;
-using command_flag::kStale;
-
 constexpr Bits kPublishes = kPubsub | kLoading | kStale | kFast | kMayReplicate;
 
 constexpr Bits kSubscribes = kPubsub | kNoScript | kLoading | kStale;

@@ -25,6 +25,7 @@
 #include "quorate/psync/master/stream_requests.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -223,14 +224,6 @@ void role_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAdmin;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kNoAsyncLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
 
 constexpr std::string_view kReplicaofSyntax = "args<host-port(host port:integer)|no-one(NO ONE)>";
 

@@ -169,10 +169,6 @@ void sentinel_sentinels_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kStale;
-
 constexpr Bits kOfSentinel = kLoading | kStale | command_flag::kNoAuth;
 
 constexpr CommandSpec kSentinelSubcommands[] = {

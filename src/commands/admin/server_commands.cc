@@ -292,18 +292,6 @@ void debug_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAdmin;
-using command_flag::kAllowBusy;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kLoading;
-using command_flag::kNoAsyncLoading;
-using command_flag::kNoMulti;
-using command_flag::kNoScript;
-using command_flag::kProtected;
-using command_flag::kReadonly;
-using command_flag::kStale;
-
 constexpr HistoryEntry kBgsaveHistory[] = {
     {"3.2.2", "`SCHEDULE` is accepted."},
 };

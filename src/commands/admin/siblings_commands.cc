@@ -16,6 +16,7 @@
 
 #include "commands/generic/dyn_options.h"
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -206,10 +207,6 @@ void dyn_siblings_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kDenyOom;
-using command_flag::kReadonly;
-using command_flag::kWrite;
 
 constexpr KeySpec kKeyRemoved[] = {{.flags = key_flag::kRm | key_flag::kDelete}};
 

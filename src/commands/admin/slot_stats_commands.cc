@@ -16,6 +16,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -134,9 +135,6 @@ void cluster_slot_stats_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kLoading;
-using command_flag::kStale;
 
 constexpr CommandSpec kSlotStatsSubcommands[] = {
     CommandSpec("slot-stats", -4, kStale | kLoading, {}, &cluster_slot_stats_command,

@@ -15,6 +15,8 @@
 #include "quorate/psync/replica/replica_admission.h"
 #include "quorate/session/session_table.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -188,14 +190,6 @@ void psync_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAdmin;
-using command_flag::kAllowBusy;
-using command_flag::kLoading;
-using command_flag::kNoAsyncLoading;
-using command_flag::kNoMulti;
-using command_flag::kNoScript;
-using command_flag::kStale;
 
 constexpr CommandSpec kSyncCommands[] = {
     CommandSpec("psync", -3,

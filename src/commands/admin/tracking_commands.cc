@@ -15,6 +15,7 @@
 #include "quorate/session/session_table.h"
 
 #include "commands/generic/reply_parts.h"
+#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {
@@ -203,11 +204,6 @@ void client_trackinginfo_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kConstantTime;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kStale;
 
 constexpr CommandSpec kTrackingSubcommands[] = {
     CommandSpec("caching", 3, kNoScript | kLoading | kStale | kConstantTime, {},

@@ -18,6 +18,8 @@
 #include "quorate/regions/shard_regions.h"
 #include "quorate/session/wait_request.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -140,9 +142,6 @@ void waitaof_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
 
 constexpr CommandSpec kWaitCommands[] = {
     CommandSpec("wait", 3, kBlocking | kConstantTime, {}, &wait_command,

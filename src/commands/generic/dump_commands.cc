@@ -21,6 +21,8 @@
 #include "quorate/storage/value/element_ranges.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -294,14 +296,6 @@ void dyn_restore_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAsking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kNoMulti;
-using command_flag::kNoScript;
-using command_flag::kReadonly;
-using command_flag::kWrite;
 
 constexpr CommandSpec kDumpGenericCommands[] = {
     CommandSpec("dump", 2, kReadonly | kConstantTime, kKeyRead, &dump_command, "key", "2.6.0",

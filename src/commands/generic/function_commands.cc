@@ -293,12 +293,6 @@ void function_restore_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAllowBusy;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kNoScript;
-using command_flag::kWrite;
-
 constexpr CommandSpec kFunctionSubcommands[] = {
     CommandSpec("delete", 3, kNoScript | kWrite | kConstantTime, {}, &function_delete_command,
                 "library-name", "7.0.0", "O(1)", "Removes one function library by name.",

@@ -11,6 +11,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/time_series/renaming.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -242,14 +244,6 @@ void persist_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kNoScript;
-using command_flag::kReadonly;
-using command_flag::kSkipSlowlog;
-using command_flag::kWrite;
 
 constexpr HistoryEntry kExistsHistory[] = {
     {"3.0.3", "Several keys can be named."},

@@ -31,6 +31,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -376,12 +378,6 @@ void flushall_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kReadonly;
-using command_flag::kTouchesArbitraryKeys;
-using command_flag::kWrite;
 
 constexpr std::string_view kKeysTips[] = {
     "request_policy:all_shards",

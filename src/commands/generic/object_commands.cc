@@ -93,9 +93,6 @@ void memory_usage_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kConstantTime;
-using command_flag::kReadonly;
-
 constexpr CommandSpec kObjectSubcommands[] = {
     CommandSpec("encoding", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
                 &object_encoding_command, "key", "2.2.3", "O(1)",

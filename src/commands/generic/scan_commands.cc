@@ -23,6 +23,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/key_removal.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -213,9 +215,6 @@ void dyn_unlink_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kReadonly;
-using command_flag::kTouchesArbitraryKeys;
 
 constexpr std::string_view kScanTips[] = {
     "nondeterministic_output",

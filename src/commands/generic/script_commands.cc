@@ -337,14 +337,6 @@ void script_show_command(CommandContext& context) {
 
 // ---- the table's entries
 
-using command_flag::kAllowBusy;
-using command_flag::kConstantTime;
-using command_flag::kMayReplicate;
-using command_flag::kNoMandatoryKeys;
-using command_flag::kReadonly;
-using command_flag::kSkipMonitor;
-using command_flag::kStale;
-
 constexpr Bits kCalled = command_flag::kNoScript | kSkipMonitor | kNoMandatoryKeys | kStale;
 
 constexpr KeySpec kKeysWritten[] = {

@@ -22,6 +22,8 @@
 #include "quorate/types/list/list_ref.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -240,11 +242,6 @@ void sort_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kDenyOom;
-using command_flag::kMovableKeys;
-using command_flag::kReadonly;
-using command_flag::kWrite;
 
 constexpr ValuedOption kSortOptions[] = {{"BY"}, {"GET"}, {"LIMIT", 2}};
 

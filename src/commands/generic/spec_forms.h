@@ -1,4 +1,5 @@
-// The forms of CommandSpec that many commands of this module share. Thread: the shard's.
+// The flags and the forms of CommandSpec that many commands of this module share. Thread: the
+// shard's.
 #pragma once
 
 #include <string_view>
@@ -9,6 +10,31 @@
 #include "quorate/runtime/words.h"
 
 namespace quorate::redis {
+
+using command_flag::kAdmin;
+using command_flag::kAllowBusy;
+using command_flag::kAsking;
+using command_flag::kBlocking;
+using command_flag::kConstantTime;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kInternal;
+using command_flag::kLoading;
+using command_flag::kMayReplicate;
+using command_flag::kMovableKeys;
+using command_flag::kNoAsyncLoading;
+using command_flag::kNoAuth;
+using command_flag::kNoMandatoryKeys;
+using command_flag::kNoMulti;
+using command_flag::kNoScript;
+using command_flag::kProtected;
+using command_flag::kPubsub;
+using command_flag::kReadonly;
+using command_flag::kSkipMonitor;
+using command_flag::kSkipSlowlog;
+using command_flag::kStale;
+using command_flag::kTouchesArbitraryKeys;
+using command_flag::kWrite;
 
 // A command that has only subcommands.
 constexpr CommandSpec container_spec(std::string_view name, ConstList<CommandSpec> subcommands,
@@ -25,10 +51,8 @@ void help_command(CommandContext& context) {
 // The subcommand HELP of a container.
 template <const auto& Lines>
 constexpr CommandSpec help_spec(std::string_view since, const CommandOptions& options = {}) {
-  constexpr Bits kFlags =
-      command_flag::kLoading | command_flag::kStale | command_flag::kConstantTime;
-  return CommandSpec("help", 2, kFlags, {}, &help_command<Lines>, "", since, "O(1)",
-                     "Lists the subcommands with their syntax.", options);
+  return CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &help_command<Lines>, "",
+                     since, "O(1)", "Lists the subcommands with their syntax.", options);
 }
 
 }  // namespace quorate::redis

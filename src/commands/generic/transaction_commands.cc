@@ -13,6 +13,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/spec_forms.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -103,15 +105,6 @@ void dyn_exec_command(CommandContext& context) {
 }
 
 // ---- the table's entries
-
-using command_flag::kAllowBusy;
-using command_flag::kConstantTime;
-using command_flag::kFast;
-using command_flag::kInternal;
-using command_flag::kLoading;
-using command_flag::kNoScript;
-using command_flag::kSkipSlowlog;
-using command_flag::kStale;
 
 // The arguments of DYN.EXEC begin with the number of keys and the keys.
 constexpr KeySpec kExecKeys[] = {{.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,

@@ -280,10 +280,6 @@ IndexPlan plan_aggregation(ShardSearch& search, const std::shared_ptr<const Defi
   return plan;
 }
 
-void ft_aggregate_command(CommandContext& context) {
-  run_on_index(context, plan_aggregation, no_such_index);
-}
-
 // ---- cursors
 
 struct CursorCall {
@@ -374,7 +370,7 @@ constexpr CommandSpec kCursorCommands[] = {
 
 constexpr CommandSpec kAggregateCommands[] = {
     CommandSpec(
-        "ft.aggregate", -3, kReads, {}, handler<ft_aggregate_command>,
+        "ft.aggregate", -3, kReads, {}, handler<index_command<plan_aggregation>>,
         "index query VERBATIM? ADDSCORES? LOAD=load(count:integer field*)? step?* "
         "WITHCURSOR=cursor(COUNT=size:integer? MAXIDLE=idle:integer?)? TIMEOUT=timeout:integer? "
         "PARAMS=params(nargs:integer values(name value)*)? DIALECT=dialect:integer?",

@@ -356,12 +356,8 @@ IndexPlan plan_hybrid(ShardSearch& search, const std::shared_ptr<const Definitio
   return plan;
 }
 
-void ft_hybrid_command(CommandContext& context) {
-  run_on_index(context, plan_hybrid, no_such_index);
-}
-
 constexpr CommandSpec kHybridCommands[] = {
-    CommandSpec("ft.hybrid", -7, kReads, {}, handler<ft_hybrid_command>,
+    CommandSpec("ft.hybrid", -7, kReads, {}, handler<index_command<plan_hybrid>>,
                 "index SEARCH=query VSIM=vsim(field vector) option?*", "8.4.0",
                 "O(T+V) for the costs T and V of its two queries.",
                 "Ranks documents by a text query and a vector query together.", kOverAllSlots),

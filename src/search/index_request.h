@@ -51,6 +51,12 @@ Planner aggregation_planner();
 
 // The error of FT.SEARCH and FT.AGGREGATE.
 std::string no_such_index(std::string_view name);
+// The handler of a command that consists of run_on_index().
+template <auto& Plan, MissingIndexError Missing = no_such_index>
+void index_command(CommandContext& context) {
+  run_on_index(context, Plan, Missing);
+}
+
 // Writes the values of a result as a map.
 void write_row(ReplyWriter& reply, const Row& row);
 // Writes the RESP3 map of FT.SEARCH and FT.AGGREGATE. `write_results` writes one array.

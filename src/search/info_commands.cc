@@ -218,10 +218,6 @@ IndexPlan plan_info(ShardSearch& /*search*/, const std::shared_ptr<const Definit
 
 std::string unknown_index_name(std::string_view /*name*/) { return "Unknown index name"; }
 
-void ft_info_command(CommandContext& context) {
-  run_on_index(context, plan_info, unknown_index_name);
-}
-
 // A part is the tags of the documents that the request sees, each with its size before it.
 std::string compute_tags(FieldId field, const ShardScope& scope) {
   Index& index = scope.live.index();
@@ -265,10 +261,6 @@ IndexPlan plan_tags(ShardSearch& /*search*/, const std::shared_ptr<const Definit
   return {.compute_part = std::bind_front(compute_tags, *field), .combine = reply_tags};
 }
 
-void ft_tagvals_command(CommandContext& context) {
-  run_on_index(context, plan_tags, unknown_index_name);
-}
-
 void ft_list_command(CommandContext& context) {
   const Catalog::Indexes& indexes = search_of(context).catalog().indexes();
   context.reply.set(indexes.size());
@@ -276,12 +268,12 @@ void ft_list_command(CommandContext& context) {
 }
 
 constexpr CommandSpec kIndexInfoCommands[] = {
-    CommandSpec("ft.info", 2, kReads, {}, handler<ft_info_command>, "index", "1.0.0",
-                "O(D) for D indexed documents.",
+    CommandSpec("ft.info", 2, kReads, {}, handler<index_command<plan_info, unknown_index_name>>,
+                "index", "1.0.0", "O(D) for D indexed documents.",
                 "Reports an index's definition, size and indexing progress.", kOverAllSlots),
-    CommandSpec("ft.tagvals", 3, kReads, {}, handler<ft_tagvals_command>, "index field", "1.0.0",
-                "O(T) for T distinct tags.", "Lists the distinct tags of one field of an index.",
-                kOverAllSlots),
+    CommandSpec("ft.tagvals", 3, kReads, {}, handler<index_command<plan_tags, unknown_index_name>>,
+                "index field", "1.0.0", "O(T) for T distinct tags.",
+                "Lists the distinct tags of one field of an index.", kOverAllSlots),
     CommandSpec("ft._list", 1, kReads, {}, ft_list_command, "", "2.0.0", "O(I) for I indexes.",
                 "Names every search index.", kOverAllSlots),
 };

@@ -163,12 +163,8 @@ IndexPlan plan_profile(ShardSearch& search, const std::shared_ptr<const Definiti
   return plan;
 }
 
-void ft_profile_command(CommandContext& context) {
-  run_on_index(context, plan_profile, no_such_index);
-}
-
 constexpr CommandSpec kProfileCommands[] = {
-    CommandSpec("ft.profile", -5, kReads, {}, handler<ft_profile_command>,
+    CommandSpec("ft.profile", -5, kReads, {}, handler<index_command<plan_profile>>,
                 "index command<SEARCH|AGGREGATE> LIMITED? QUERY=query option?*", "2.2.0",
                 "That of the command.",
                 "Runs a search or an aggregation, and reports the work of each shard.",

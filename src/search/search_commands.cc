@@ -226,10 +226,6 @@ IndexPlan plan_search(ShardSearch& shard, const std::shared_ptr<const Definition
                          Pace& pace) { reply_search(*search, *definition, parts, reply, pace); }};
 }
 
-void ft_search_command(CommandContext& context) {
-  run_on_index(context, plan_search, no_such_index);
-}
-
 std::vector<std::string> explained_query(CommandContext& context) {
   const auto live = search_of(context).catalog().find(context.args[1]);
   if (live == nullptr) throw Refusal(no_such_index(context.args[1]));
@@ -255,7 +251,7 @@ void ft_explaincli_command(CommandContext& context) {
 }
 
 constexpr CommandSpec kSearchCommands[] = {
-    CommandSpec("ft.search", -3, kReads, {}, handler<ft_search_command>,
+    CommandSpec("ft.search", -3, kReads, {}, handler<index_command<plan_search>>,
                 "index query NOCONTENT? VERBATIM? WITHSCORES? WITHSORTKEYS? "
                 "RETURN=return(count:integer identifier*)? SORTBY=sortby(field order<ASC|DESC>?)? "
                 "SUMMARIZE? HIGHLIGHT? SCORER=scorer? "

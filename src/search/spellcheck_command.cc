@@ -218,12 +218,8 @@ IndexPlan plan_spell_check(ShardSearch& search, const std::shared_ptr<const Defi
                              Pace& pace) { reply_corrections(*check, parts, reply, pace); }};
 }
 
-void ft_spellcheck_command(CommandContext& context) {
-  run_on_index(context, plan_spell_check, no_such_index);
-}
-
 constexpr CommandSpec kSpellCheckCommands[] = {
-    CommandSpec("ft.spellcheck", -3, kReads, {}, handler<ft_spellcheck_command>,
+    CommandSpec("ft.spellcheck", -3, kReads, {}, handler<index_command<plan_spell_check>>,
                 "index query DISTANCE=distance:integer? "
                 "TERMS=terms(use<INCLUDE|EXCLUDE> dictionary)? DIALECT=dialect:integer?",
                 "1.4.0", "O(D+W*T) for D documents, W words of the query and T terms of the index.",

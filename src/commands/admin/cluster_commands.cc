@@ -173,18 +173,6 @@ void cluster_myid_command(CommandContext& context) {
   context.reply.bulk(context.env.control().info().node_id);
 }
 
-void cluster_slots_command(CommandContext& context) {
-  reply_shared(context, &ClusterReplies::slots);
-}
-
-void cluster_shards_command(CommandContext& context) {
-  reply_shared(context, &ClusterReplies::shards);
-}
-
-void cluster_nodes_command(CommandContext& context) {
-  reply_shared(context, &ClusterReplies::nodes);
-}
-
 void cluster_info_command(CommandContext& context) {
   if (!is_cluster(context)) return;
   ask_control(
@@ -409,8 +397,8 @@ constexpr CommandSpec kClusterSubcommands[] = {
     CommandSpec("myshardid", 2, kStale | kConstantTime, {}, &cluster_myid_command, "", "7.2.0",
                 "O(1)", "Tells this node's ID, which also serves as its shard ID.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("nodes", 2, kStale, {}, &cluster_nodes_command, "", "3.0.0", kOverNodes,
-                "Describes every member and its slots, one on each line.",
+    CommandSpec("nodes", 2, kStale, {}, &handler_with<reply_shared, &ClusterReplies::nodes>, "",
+                "3.0.0", kOverNodes, "Describes every member and its slots, one on each line.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("replicas", 3, kAdmin | kStale | kConstantTime, {}, &cluster_replicas_command,
                 "node-id", "5.0.0", "O(1)",
@@ -433,7 +421,8 @@ constexpr CommandSpec kClusterSubcommands[] = {
                 "node-id|STABLE>",
                 "3.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("shards", 2, kLoading | kStale, {}, &cluster_shards_command, "", "7.0.0",
+    CommandSpec("shards", 2, kLoading | kStale, {},
+                &handler_with<reply_shared, &ClusterReplies::shards>, "", "7.0.0",
                 "O(N) for N members", "Describes the nodes as shards, each with its slot ranges.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("slaves", 3, kAdmin | kStale | kConstantTime, {}, &cluster_replicas_command,
@@ -442,7 +431,8 @@ constexpr CommandSpec kClusterSubcommands[] = {
                  .doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "5.0.0",
                  .replaced_by = "`CLUSTER REPLICAS`"}),
-    CommandSpec("slots", 2, kLoading | kStale, {}, &cluster_slots_command, "", "3.0.0", kOverNodes,
+    CommandSpec("slots", 2, kLoading | kStale, {},
+                &handler_with<reply_shared, &ClusterReplies::slots>, "", "3.0.0", kOverNodes,
                 "Lists the slot ranges with the addresses that serve them.",
                 {.tips = kNondeterministicTips,
                  .history = kSlotsHistory,

@@ -30,32 +30,9 @@ constexpr std::array<std::string_view, 14> kCommandHelp{
     "    Tell which arguments of the command line are keys, and how each is used.",
 };
 
-void command_command(CommandContext& context) {
-  reply_command(context.env.commands(), context.args, context.reply);
-}
-
-void command_count_command(CommandContext& context) {
-  reply_command_count(context.env.commands(), context.args, context.reply);
-}
-
-void command_docs_command(CommandContext& context) {
-  reply_command_docs(context.env.commands(), context.args, context.reply);
-}
-
-void command_getkeys_command(CommandContext& context) {
-  reply_command_getkeys(context.env.commands(), context.args, context.reply);
-}
-
-void command_getkeysandflags_command(CommandContext& context) {
-  reply_command_getkeysandflags(context.env.commands(), context.args, context.reply);
-}
-
-void command_info_command(CommandContext& context) {
-  reply_command_info(context.env.commands(), context.args, context.reply);
-}
-
-void command_list_command(CommandContext& context) {
-  reply_command_list(context.env.commands(), context.args, context.reply);
+template <auto& Reply>
+void describe_commands(CommandContext& context) {
+  Reply(context.env.commands(), context.args, context.reply);
 }
 
 // ---- the table's entries
@@ -65,29 +42,31 @@ constexpr HistoryEntry kCommandInfoHistory[] = {
 };
 
 constexpr CommandSpec kCommandSubcommands[] = {
-    CommandSpec("count", 2, kLoading | kStale | kConstantTime, {}, &command_count_command, "",
-                "2.8.13", "O(1)", "Tells how many commands the server has.",
+    CommandSpec("count", 2, kLoading | kStale | kConstantTime, {},
+                &describe_commands<reply_command_count>, "", "2.8.13", "O(1)",
+                "Tells how many commands the server has.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("docs", -2, kLoading | kStale, {}, &command_docs_command, "command-name?*", "7.0.0",
-                "O(N) for N described commands",
+    CommandSpec("docs", -2, kLoading | kStale, {}, &describe_commands<reply_command_docs>,
+                "command-name?*", "7.0.0", "O(N) for N described commands",
                 "Describes the purpose, history and arguments of commands.",
                 {.categories = acl_category::kConnection, .tips = kNondeterministicOrderTips}),
-    CommandSpec("getkeys", -3, kLoading | kStale, {}, &command_getkeys_command, "command arg?*",
-                "2.8.13", "O(N) for a command line of N arguments",
+    CommandSpec("getkeys", -3, kLoading | kStale, {}, &describe_commands<reply_command_getkeys>,
+                "command arg?*", "2.8.13", "O(N) for a command line of N arguments",
                 "Tells which arguments of a command line are keys.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("getkeysandflags", -3, kLoading | kStale, {}, &command_getkeysandflags_command,
-                "command arg?*", "7.0.0", "O(N) for a command line of N arguments",
+    CommandSpec("getkeysandflags", -3, kLoading | kStale, {},
+                &describe_commands<reply_command_getkeysandflags>, "command arg?*", "7.0.0",
+                "O(N) for a command line of N arguments",
                 "Tells which arguments of a command line are keys, and how each is used.",
                 {.categories = acl_category::kConnection}),
     help_spec<kCommandHelp>("5.0.0", {.categories = acl_category::kConnection}),
-    CommandSpec("info", -2, kLoading | kStale, {}, &command_info_command, "command-name?*",
-                "2.8.13", "O(N) for N described commands",
+    CommandSpec("info", -2, kLoading | kStale, {}, &describe_commands<reply_command_info>,
+                "command-name?*", "2.8.13", "O(N) for N described commands",
                 "Describes the arity, flags and key positions of commands.",
                 {.categories = acl_category::kConnection,
                  .tips = kNondeterministicOrderTips,
                  .history = kCommandInfoHistory}),
-    CommandSpec("list", -2, kLoading | kStale, {}, &command_list_command,
+    CommandSpec("list", -2, kLoading | kStale, {}, &describe_commands<reply_command_list>,
                 "FILTERBY=filterby<MODULE=module-name|ACLCAT=category|PATTERN=pattern:pattern>?",
                 "7.0.0", "O(N) for N commands in the command table",
                 "Names all commands, or those that pass a filter.",
@@ -95,8 +74,8 @@ constexpr CommandSpec kCommandSubcommands[] = {
 };
 
 constexpr CommandSpec kCommandCommands[] = {
-    CommandSpec("command", -1, kLoading | kStale, {}, &command_command, "", "2.8.13",
-                "O(N) for N commands in the command table",
+    CommandSpec("command", -1, kLoading | kStale, {}, &describe_commands<reply_command>, "",
+                "2.8.13", "O(N) for N commands in the command table",
                 "Describes every command as COMMAND INFO does.",
                 {.categories = acl_category::kConnection,
                  .tips = kNondeterministicOrderTips,

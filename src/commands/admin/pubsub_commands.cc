@@ -56,7 +56,8 @@ void add_subscriptions(DispatchEnv& env, ClientState& client, Topic topic, std::
 }
 
 // The connection may close, or its user may lose permissions, while it waits for the other nodes.
-void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
+void subscribe(CommandContext& context, Topic topic) {
+  const std::string_view kind = context.spec.name;
   DispatchEnv& env = engine_of(context);
   ClientState& client = *context.client;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
@@ -77,7 +78,8 @@ void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
 }
 
 // Without names, it unsubscribes the client from everything of that topic.
-void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
+void unsubscribe(CommandContext& context, Topic topic) {
+  const std::string_view kind = context.spec.name;
   const ClientState& client = *context.client;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   if (names.empty() && client.topics != nullptr) {
@@ -191,35 +193,6 @@ void reply_counts(CommandContext& context, Topic topic) {
       });
 }
 
-void publish_command(CommandContext& context) { publish(context, Topic::channel); }
-void spublish_command(CommandContext& context) { publish(context, Topic::shard_channel); }
-
-void subscribe_command(CommandContext& context) { subscribe(context, Topic::channel, "subscribe"); }
-void psubscribe_command(CommandContext& context) {
-  subscribe(context, Topic::pattern, "psubscribe");
-}
-void ssubscribe_command(CommandContext& context) {
-  subscribe(context, Topic::shard_channel, "ssubscribe");
-}
-void unsubscribe_command(CommandContext& context) {
-  unsubscribe(context, Topic::channel, "unsubscribe");
-}
-void punsubscribe_command(CommandContext& context) {
-  unsubscribe(context, Topic::pattern, "punsubscribe");
-}
-void sunsubscribe_command(CommandContext& context) {
-  unsubscribe(context, Topic::shard_channel, "sunsubscribe");
-}
-
-void pubsub_channels_command(CommandContext& context) { reply_channels(context, Topic::channel); }
-void pubsub_shardchannels_command(CommandContext& context) {
-  reply_channels(context, Topic::shard_channel);
-}
-void pubsub_numsub_command(CommandContext& context) { reply_counts(context, Topic::channel); }
-void pubsub_shardnumsub_command(CommandContext& context) {
-  reply_counts(context, Topic::shard_channel);
-}
-
 void pubsub_numpat_command(CommandContext& context) {
   context.reply.integer(
       static_cast<int64_t>(engine_of(context).subscriptions().names(Topic::pattern)));
@@ -238,46 +211,51 @@ constexpr KeySpec kShardChannel[] = {{.flags = key_flag::kNotKey}};
 constexpr KeySpec kShardChannels[] = {{.flags = key_flag::kNotKey, .last_key = -1}};
 
 constexpr CommandSpec kPubsubSubcommands[] = {
-    CommandSpec("channels", -2, kAsks, {}, &pubsub_channels_command, "pattern:pattern?", "2.8.0",
-                "O(N) for N channels with subscribers", "Lists the channels that have subscribers.",
-                {.everywhere = true}),
+    CommandSpec("channels", -2, kAsks, {}, &handler_with<reply_channels, Topic::channel>,
+                "pattern:pattern?", "2.8.0", "O(N) for N channels with subscribers",
+                "Lists the channels that have subscribers.", {.everywhere = true}),
     help_spec<kPubsubHelp>("6.2.0"),
     CommandSpec("numpat", 2, kAsks | kConstantTime, {}, &pubsub_numpat_command, "", "2.8.0", "O(1)",
                 "Counts the distinct patterns that have subscribers."),
-    CommandSpec("numsub", -2, kAsks, {}, &pubsub_numsub_command, "channel?*", "2.8.0",
-                "O(N) for N named channels", "Tells how many subscribers each named channel has.",
-                {.everywhere = true}),
-    CommandSpec("shardchannels", -2, kAsks, {}, &pubsub_shardchannels_command, "pattern:pattern?",
-                "7.0.0", "O(N) for N shard channels with subscribers",
+    CommandSpec("numsub", -2, kAsks, {}, &handler_with<reply_counts, Topic::channel>, "channel?*",
+                "2.8.0", "O(N) for N named channels",
+                "Tells how many subscribers each named channel has.", {.everywhere = true}),
+    CommandSpec("shardchannels", -2, kAsks, {}, &handler_with<reply_channels, Topic::shard_channel>,
+                "pattern:pattern?", "7.0.0", "O(N) for N shard channels with subscribers",
                 "Lists the shard channels that have subscribers.", {.everywhere = true}),
-    CommandSpec("shardnumsub", -2, kAsks, {}, &pubsub_shardnumsub_command, "shardchannel?*",
-                "7.0.0", "O(N) for N named shard channels",
+    CommandSpec("shardnumsub", -2, kAsks, {}, &handler_with<reply_counts, Topic::shard_channel>,
+                "shardchannel?*", "7.0.0", "O(N) for N named shard channels",
                 "Tells how many subscribers each named shard channel has.", {.everywhere = true}),
 };
 
 constexpr CommandSpec kPubsubCommands[] = {
-    CommandSpec("psubscribe", -2, kSubscribes, {}, &psubscribe_command, "pattern:pattern*", "2.0.0",
-                "O(N) for N patterns", "Subscribes this connection to channels by glob pattern."),
-    CommandSpec("publish", 3, kPublishes, {}, &publish_command, "channel message", "2.0.0",
-                "O(N+M) for N recipients and M subscribed patterns",
+    CommandSpec("psubscribe", -2, kSubscribes, {}, &handler_with<subscribe, Topic::pattern>,
+                "pattern:pattern*", "2.0.0", "O(N) for N patterns",
+                "Subscribes this connection to channels by glob pattern."),
+    CommandSpec("publish", 3, kPublishes, {}, &handler_with<publish, Topic::channel>,
+                "channel message", "2.0.0", "O(N+M) for N recipients and M subscribed patterns",
                 "Delivers a message to a channel's subscribers on all nodes."),
     container_spec("pubsub", kPubsubSubcommands, "2.8.0",
                    "Groups the commands that inspect subscriptions."),
-    CommandSpec("punsubscribe", -1, kSubscribes, {}, &punsubscribe_command, "pattern:pattern?*",
-                "2.0.0", "O(N) for N patterns",
+    CommandSpec("punsubscribe", -1, kSubscribes, {}, &handler_with<unsubscribe, Topic::pattern>,
+                "pattern:pattern?*", "2.0.0", "O(N) for N patterns",
                 "Cancels the named pattern subscriptions, or all of them."),
-    CommandSpec("spublish", 3, kPublishes, kShardChannel, &spublish_command, "shardchannel message",
-                "7.0.0", "O(N) for N recipients", "Acts as PUBLISH for the clients of SSUBSCRIBE."),
-    CommandSpec("ssubscribe", -2, kSubscribes, kShardChannels, &ssubscribe_command, "shardchannel*",
-                "7.0.0", "O(N) for N shard channels",
-                "Subscribes this connection to shard channels."),
-    CommandSpec("subscribe", -2, kSubscribes, {}, &subscribe_command, "channel*", "2.0.0",
-                "O(N) for N channels", "Subscribes this connection to channels by name."),
-    CommandSpec("sunsubscribe", -1, kSubscribes, kShardChannels, &sunsubscribe_command,
-                "shardchannel?*", "7.0.0", "O(N) for N shard channels",
+    CommandSpec("spublish", 3, kPublishes, kShardChannel,
+                &handler_with<publish, Topic::shard_channel>, "shardchannel message", "7.0.0",
+                "O(N) for N recipients", "Acts as PUBLISH for the clients of SSUBSCRIBE."),
+    CommandSpec("ssubscribe", -2, kSubscribes, kShardChannels,
+                &handler_with<subscribe, Topic::shard_channel>, "shardchannel*", "7.0.0",
+                "O(N) for N shard channels", "Subscribes this connection to shard channels."),
+    CommandSpec("subscribe", -2, kSubscribes, {}, &handler_with<subscribe, Topic::channel>,
+                "channel*", "2.0.0", "O(N) for N channels",
+                "Subscribes this connection to channels by name."),
+    CommandSpec("sunsubscribe", -1, kSubscribes, kShardChannels,
+                &handler_with<unsubscribe, Topic::shard_channel>, "shardchannel?*", "7.0.0",
+                "O(N) for N shard channels",
                 "Cancels the named shard channel subscriptions, or all of them."),
-    CommandSpec("unsubscribe", -1, kSubscribes, {}, &unsubscribe_command, "channel?*", "2.0.0",
-                "O(N) for N channels", "Cancels the named channel subscriptions, or all of them."),
+    CommandSpec("unsubscribe", -1, kSubscribes, {}, &handler_with<unsubscribe, Topic::channel>,
+                "channel?*", "2.0.0", "O(N) for N channels",
+                "Cancels the named channel subscriptions, or all of them."),
 };
 
 void monitor_command(CommandContext& context) {

@@ -36,6 +36,12 @@ using command_flag::kStale;
 using command_flag::kTouchesArbitraryKeys;
 using command_flag::kWrite;
 
+// Makes a command handler of a function that has further parameters.
+template <auto& Run, auto... Arguments>
+void handler_with(CommandContext& context) {
+  Run(context, Arguments...);
+}
+
 // A command that has only subcommands.
 constexpr CommandSpec container_spec(std::string_view name, ConstList<CommandSpec> subcommands,
                                      std::string_view since, std::string_view summary) {

@@ -144,16 +144,7 @@ void write_page(ReplyWriter& reply, Page& page, Pace& pace) {
     }
   };
   if (page.cursor) reply.array(2);
-  if (reply.resp3()) {
-    write_resp3_results(reply, page.total, [&] {
-      reply.array(page.rows.size());
-      write_rows();
-    });
-  } else {
-    reply.array(1 + page.rows.size());
-    reply.integer(static_cast<int64_t>(page.total));
-    write_rows();
-  }
+  write_results(reply, page.total, page.rows.size(), 1, write_rows);
   if (page.cursor) reply.integer(static_cast<int64_t>(*page.cursor));
 }
 

@@ -396,15 +396,21 @@ void write_row(ReplyWriter& reply, const Row& row) {
   }
 }
 
-void write_resp3_results(ReplyWriter& reply, uint64_t total,
-                         const std::function<void()>& write_results) {
+void write_results(ReplyWriter& reply, uint64_t total, size_t rows, size_t resp2_elements,
+                   const std::function<void()>& write_rows) {
+  if (!reply.resp3()) {
+    reply.array(1 + rows * resp2_elements);
+    reply.integer(static_cast<int64_t>(total));
+    return write_rows();
+  }
   reply.map(5);
   reply.simple("attributes");
   reply.array(0);
   reply.simple("format");
   reply.simple("STRING");
   reply.simple("results");
-  write_results();
+  reply.array(rows);
+  write_rows();
   reply.simple("total_results");
   reply.integer(static_cast<int64_t>(total));
   reply.simple("warning");

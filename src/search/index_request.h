@@ -59,8 +59,9 @@ void index_command(CommandContext& context) {
 
 // Writes the values of a result as a map.
 void write_row(ReplyWriter& reply, const Row& row);
-// Writes the RESP3 map of FT.SEARCH and FT.AGGREGATE. `write_results` writes one array.
-void write_resp3_results(ReplyWriter& reply, uint64_t total,
-                         const std::function<void()>& write_results);
+// Writes the reply of FT.SEARCH and FT.AGGREGATE. `write_rows` writes `rows` results, each of which
+// has `resp2_elements` elements in RESP2, and one in RESP3.
+void write_results(ReplyWriter& reply, uint64_t total, size_t rows, size_t resp2_elements,
+                   const std::function<void()>& write_rows);
 
 }  // namespace quorate::redis::search

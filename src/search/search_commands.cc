@@ -202,16 +202,8 @@ void reply_search(const Search& search, const Definition& definition,
       pace.step_bytes(memory_bytes(std::exchange(hit.row, {})));
     }
   };
-  if (reply.resp3()) {
-    return write_resp3_results(reply, total, [&] {
-      reply.array(hits.size());
-      write_hits();
-    });
-  }
-  reply.array(1 +
-              hits.size() * (1 + search.with_scores + search.with_sort_keys + search.has_content));
-  reply.integer(static_cast<int64_t>(total));
-  write_hits();
+  const size_t elements = 1 + search.with_scores + search.with_sort_keys + search.has_content;
+  write_results(reply, total, hits.size(), elements, write_hits);
 }
 
 IndexPlan plan_search(ShardSearch& shard, const std::shared_ptr<const Definition>& definition,

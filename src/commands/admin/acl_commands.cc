@@ -146,14 +146,9 @@ void mark_imported_user(CommandContext& context, const std::string& name) {
   if (engine_of(context).users().find(name) == nullptr)
     return context.reply.error("ERR no such user");
   if (!context.env.cluster().view().alone()) return context.reply.ok();
-  change_settings(
-      engine_of(context),
-      [name](const cluster::MemberList& members) {
-        return std::vector{cluster::import_mark(members, name, true)};
-      },
-      [finish = context.defer()](const runtime::Status& status) mutable {
-        finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-      });
+  change_and_reply(context, [name](const cluster::MemberList& members) {
+    return std::vector{cluster::import_mark(members, name, true)};
+  });
 }
 
 void acl_setuser_command(CommandContext& context) {

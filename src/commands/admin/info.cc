@@ -343,10 +343,10 @@ void info_command(CommandContext& context) {
   const bool is_sentinel =
       context.client != nullptr && context.env.is_sentinel_for(*context.client);
   std::vector<std::string> names(args.begin(), args.end());
-  const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
+  const KeysOf keys = asks_for_section(names, "Keyspace") ? KeysOf::cluster : KeysOf::node;
   // A script may be unable to wait for other nodes.
-  const bool with_other_streams =
-      asks_for_replication(names) && context.client != nullptr && context.client->id != 0;
+  const bool with_other_streams = asks_for_section(names, "Replication") &&
+                                  context.client != nullptr && context.client->id != 0;
   auto gather = [&engine = engine_of(context), keys, is_sentinel, names = std::move(names),
                  finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
     gather_node_stats(engine, keys, [is_sentinel, names, others, finish](NodeStats stats) {

@@ -81,9 +81,7 @@ void write_clients(const NodeStats& stats, InfoSection& out) {
   out.field("watching_clients", stats.shards.watching_clients);
   out.field("total_watched_keys", stats.shards.watched_keys);
   out.field("total_blocking_keys", stats.shards.blocking_keys);
-  constexpr std::array<std::string_view, 2> kNone{"clients_in_timeout_table",
-                                                  "total_blocking_keys_on_nokey"};
-  out.none(kNone);
+  out.none({"clients_in_timeout_table", "total_blocking_keys_on_nokey"});
 }
 
 void write_memory(const NodeStats& stats, InfoSection& out) {
@@ -137,9 +135,7 @@ void write_memory(const NodeStats& stats, InfoSection& out) {
   out.field("mem_cluster_links", 0);
   out.field("mem_aof_buffer", stats.shards.journal_memory_bytes);
   out.field("mem_allocator", "jemalloc");
-  constexpr std::array<std::string_view, 3> kNotNeeded{
-      "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects"};
-  out.none(kNotNeeded);
+  out.none({"active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects"});
   out.field("cold_keys", stats.shards.cold_keys);
   const storage::CompressionStatistics& compression = stats.shards.compression;
   out.field("compressed_values", compression.values);
@@ -171,10 +167,8 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   };
   const DumpStats& dump = stats.dump;
   out.field("loading", stats.loading ? 1 : 0);
-  constexpr std::array<std::string_view, 5> kNoFork{"async_loading", "current_cow_peak",
-                                                    "current_cow_size", "current_cow_size_age",
-                                                    "current_fork_perc"};
-  out.none(kNoFork);
+  out.none({"async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age",
+            "current_fork_perc"});
   out.field("current_save_keys_processed", 0);
   out.field("current_save_keys_total", 0);
   out.field("rdb_changes_since_last_save", dump.changes);
@@ -206,10 +200,8 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("module_fork_in_progress", 0);
   out.field("module_fork_last_cow_size", 0);
   out.field("aof_current_size", shards.journal_bytes);
-  constexpr std::array<std::string_view, 5> kNoRewrite{"aof_base_size", "aof_pending_rewrite",
-                                                       "aof_buffer_length", "aof_pending_bio_fsync",
-                                                       "aof_delayed_fsync"};
-  out.none(kNoRewrite);
+  out.none({"aof_base_size", "aof_pending_rewrite", "aof_buffer_length", "aof_pending_bio_fsync",
+            "aof_delayed_fsync"});
   if (stats.loading && stats.keys_loading.began_ms != 0) write_loading(stats, out);
   out.field("journal_bytes", shards.journal_bytes);
   out.field("journal_segments", shards.journal_segments);
@@ -383,11 +375,9 @@ void write_command_stats(const NodeStats& stats, InfoSection& out) {
     const uint64_t rejected = engine.rejected[spec.id];
     const uint64_t failed = engine.failed[spec.id];
     if (calls == 0 && rejected == 0 && failed == 0) return;
-    const double us_per_call =
-        calls == 0 ? 0 : static_cast<double>(us) / static_cast<double>(calls);
     out.field(fmt::format("cmdstat_{}", spec.full_name),
               fmt::format("calls={},usec={},usec_per_call={:.2f},rejected_calls={},failed_calls={}",
-                          calls, us, us_per_call, rejected, failed));
+                          calls, us, quotient(us, calls), rejected, failed));
   });
 }
 
@@ -480,15 +470,9 @@ bool asks_for(std::span<const std::string> names, const SectionSpec& section) {
 
 }  // namespace
 
-bool asks_for_keyspace(std::span<const std::string> names) {
+bool asks_for_section(std::span<const std::string> names, std::string_view title) {
   return std::ranges::any_of(kSections, [&](const SectionSpec& section) {
-    return section.write == &write_keyspace && asks_for(names, section);
-  });
-}
-
-bool asks_for_replication(std::span<const std::string> names) {
-  return std::ranges::any_of(kSections, [&](const SectionSpec& section) {
-    return section.write == &write_replication && asks_for(names, section);
+    return section.title == title && asks_for(names, section);
   });
 }
 

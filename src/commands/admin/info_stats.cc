@@ -91,9 +91,8 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("pubsub_channels", stats.shards.channels);
   out.field("pubsub_patterns", stats.shards.patterns);
   out.field("pubsubshard_channels", stats.shards.shard_channels);
-  constexpr std::array<std::string_view, 4> kNone{
-      "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys"};
-  out.none(kNone);
+  out.none(
+      {"latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys"});
   out.field("tracking_total_keys", stats.shards.tracked_keys);
   out.field("tracking_total_items", stats.shards.tracked_readers);
   out.field("tracking_total_prefixes", stats.shards.tracked_prefixes);
@@ -103,19 +102,11 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("total_writes_processed", engine.writes);
   out.field("client_query_buffer_limit_disconnections", engine.query_buffer_disconnections);
   out.field("client_output_buffer_limit_disconnections", engine.output_buffer_disconnections);
-  constexpr std::array<std::string_view, 12> kNotHere{"active_defrag_hits",
-                                                      "active_defrag_misses",
-                                                      "active_defrag_key_hits",
-                                                      "active_defrag_key_misses",
-                                                      "total_active_defrag_time",
-                                                      "current_active_defrag_time",
-                                                      "total_eviction_exceeded_time",
-                                                      "current_eviction_exceeded_time",
-                                                      "expire_cycle_cpu_milliseconds",
-                                                      "dump_payload_sanitizations",
-                                                      "reply_buffer_shrinks",
-                                                      "reply_buffer_expands"};
-  out.none(kNotHere);
+  out.none({"active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits",
+            "active_defrag_key_misses", "total_active_defrag_time", "current_active_defrag_time",
+            "total_eviction_exceeded_time", "current_eviction_exceeded_time",
+            "expire_cycle_cpu_milliseconds", "dump_payload_sanitizations", "reply_buffer_shrinks",
+            "reply_buffer_expands"});
   out.field("io_threaded_reads_processed", stats.shards.relayed_reads);
   out.field("io_threaded_writes_processed", stats.shards.relayed_writes);
   write_log_counts(out, engine);

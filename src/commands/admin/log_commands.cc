@@ -4,6 +4,7 @@
 #include <array>
 #include <functional>
 #include <iterator>
+#include <numeric>
 #include <optional>
 #include <vector>
 
@@ -104,8 +105,7 @@ void reply_length(CommandContext& context, CommandLog log) {
       context, [log](ShardEngine& engine) { return engine.times().log(log).size(); },
       [kept = logged_max(context.env.settings(), log)](ReplyWriter& reply,
                                                        const std::vector<size_t>& sizes) {
-        size_t all = 0;
-        for (const size_t size : sizes) all += size;
+        const size_t all = std::reduce(sizes.begin(), sizes.end());
         reply.integer(static_cast<int64_t>(std::min<uint64_t>(all, kept)));
       });
 }

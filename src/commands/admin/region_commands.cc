@@ -59,9 +59,7 @@ void forget_region(CommandContext& context, const std::string& region) {
     record.forgotten = true;
     return std::vector{record.setting(region)};
   };
-  change_settings(context.env, forget, [finish = context.defer()](const auto& status) mutable {
-    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-  });
+  change_and_reply(context, forget);
 }
 
 // If the source returns, audits fetch the rest as they would any changes that were missed.
@@ -75,9 +73,7 @@ void accept_partial_copy(CommandContext& context) {
     identity.stage = Stage::complete;
     return std::vector{identity.setting(members)};
   };
-  change_settings(context.env, complete, [finish = context.defer()](const auto& status) mutable {
-    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-  });
+  change_and_reply(context, complete);
 }
 
 void dyn_regions_command(CommandContext& context) {

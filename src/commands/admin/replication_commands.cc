@@ -39,13 +39,6 @@ bool is_host(std::string_view text) {
   return !text.empty() && text.size() <= kHostBytesMax && std::ranges::all_of(text, fits);
 }
 
-void change_and_reply(CommandContext& context, SettingsChange change) {
-  change_settings(context.env, std::move(change),
-                  [finish = context.defer()](const auto& status) mutable {
-                    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-                  });
-}
-
 // The promotion is checked on the control thread, which has by then recorded every write that this
 // node has acknowledged.
 void set_master(CommandContext& context, const std::string& host, uint16_t port) {

@@ -21,6 +21,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
@@ -118,18 +119,14 @@ void accept_partial_load(CommandContext& context) {
   }
   const cluster::ClusterView& view = context.env.cluster().view();
   if (!view.load_interrupted()) return context.reply.error("ERR No load was interrupted");
-  change_settings(
-      context.env,
-      [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
+  change_and_reply(
+      context, [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
         std::vector<cluster::Setting> ended;  // It stays empty if another load has begun meanwhile.
         const auto now = cluster::LoadState::of(members);
         if (now && (now->failed || now == load)) {
           ended.push_back(cluster::LoadState::none(members, self));
         }
         return ended;
-      },
-      [finish = context.defer()](const auto& status) mutable {
-        finish([&](ReplyWriter& reply) { reply_status(reply, status); });
       });
 }
 
@@ -138,13 +135,7 @@ auto reply_with_status(CommandContext& context) {
   return [&loop = context.env.loop(),
           finish = std::make_shared<Finish>(context.defer())](runtime::Status status) {
     loop.post([finish, status = std::move(status)] {
-      (*finish)([&](ReplyWriter& reply) {
-        if (status) {
-          reply.ok();
-        } else {
-          reply.error("ERR " + status.error().message);
-        }
-      });
+      (*finish)([&](ReplyWriter& reply) { reply_status(reply, status); });
     });
   };
 }

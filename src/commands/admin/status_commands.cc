@@ -9,6 +9,7 @@
 
 #include "quorate/commands/admin/info.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
@@ -111,14 +112,6 @@ void write_status(const ClusterStatus& status, ReplyWriter& reply) {
   for (const DatabaseStatus& database : databases) write_status_database(database, reply);
 }
 
-// Returns the IP address of "ip:port" or "[ip]:port", and nothing for a Unix socket.
-std::string ip_in_address(std::string_view address) {
-  if (address.starts_with('/')) return {};
-  address = address.substr(0, address.rfind(':'));
-  if (address.starts_with('[')) address = address.substr(1, address.size() - 2);
-  return std::string(address);
-}
-
 ClusterStatus assemble_status(ShardEnv& env, const NodeReport& own_report,
                               const NodeResponses& others, const std::string& local_ip) {
   const cluster::ClusterView& view = env.cluster().view();
@@ -175,8 +168,7 @@ void dyn_status_command(CommandContext& context) {
   if (context.slots == nullptr) {
     const NodeCalls calls = run_on_other_nodes(engine_of(context), context.request(),
                                                window_us + kStatusReportTimeoutUs);
-    const std::string ip =
-        context.client == nullptr ? "" : ip_in_address(context.client->local_address);
+    const std::string ip(context.client == nullptr ? "" : ip_part(context.client->local_address));
     return context.env.coroutines().start(
         report_status(engine_of(context), window_us, calls, ip, context.defer()));
   }

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "quorate/object/counter.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -13,11 +14,8 @@ namespace {
 std::array<int64_t, 3> release_of(const MemberReport& member) {
   std::array<int64_t, 3> numbers{};
   std::string_view rest = member.report.text("quorate_version");
-  for (int64_t& number : numbers) {
-    const std::string_view digits = rest.substr(0, rest.find('.'));
-    number = object::parse_integer(digits).value_or(0);
-    rest.remove_prefix(std::min(rest.size(), digits.size() + 1));
-  }
+  for (int64_t& number : numbers)
+    number = object::parse_integer(runtime::next_word(rest, '.')).value_or(0);
   return numbers;
 }
 

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <fmt/format.h>
 
+#include "quorate/runtime/words.h"
+
 namespace quorate::redis::search {
 
 std::optional<double> Value::to_number() const {
@@ -77,10 +79,8 @@ size_t memory_bytes(const Row& row) {
 
 std::optional<double> parse_number(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
-  double number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc() || stop != end || std::isnan(number)) return std::nullopt;
+  const auto number = runtime::number_in<double>(text);
+  if (!number || std::isnan(*number)) return std::nullopt;
   return number;
 }
 

@@ -124,10 +124,9 @@ struct LongWork {
 // Returns the long-running tasks that are in progress.
 std::vector<LongWork> long_work(const NodeStats& stats);
 
-// Whether these arguments of INFO select the section Keyspace.
-bool asks_for_keyspace(std::span<const std::string> names);
-// The same for the section Replication.
-bool asks_for_replication(std::span<const std::string> names);
+// Whether these arguments of INFO select the section with this title.
+bool asks_for_section(std::span<const std::string> names, std::string_view title);
+
 // Formats the sections that these arguments of INFO select, or the default ones if there are none.
 // Unknown names are ignored.
 std::string info_text(const NodeStats& stats, std::span<const std::string> names);

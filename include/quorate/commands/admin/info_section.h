@@ -5,9 +5,12 @@
 #include <array>
 #include <cstdint>
 #include <fmt/format.h>
+#include <initializer_list>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 
@@ -28,13 +31,11 @@ using InfoFields = std::vector<InfoField>;
 
 // Returns the named part of a value such as "calls=1,usec=2", or an empty view if it is missing.
 inline std::string_view info_part(std::string_view value, std::string_view name) {
-  for (size_t at = 0; at < value.size();) {
-    const size_t end = std::min(value.find(',', at), value.size());
-    const std::string_view part = value.substr(at, end - at);
+  while (!value.empty()) {
+    const std::string_view part = runtime::next_word(value, ',');
     if (part.starts_with(name) && part.substr(name.size()).starts_with('=')) {
       return part.substr(name.size() + 1);
     }
-    at = end + 1;
   }
   return {};
 }
@@ -53,8 +54,7 @@ class InfoSection {
   }
   void seconds(std::string_view name, double value) { field(name, fmt::format("{:.6f}", value)); }
   // Writes 0 for each of these Redis fields, which describe features that Quorate lacks.
-  template <size_t N>
-  void none(const std::array<std::string_view, N>& names) {
+  void none(std::initializer_list<std::string_view> names) {
     for (const std::string_view name : names) field(name, 0);
   }
   // Writes the field and also <name>_human, such as "1.50M".

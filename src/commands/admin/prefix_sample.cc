@@ -188,40 +188,10 @@ void PrefixSample::keep_largest(size_t count) {
     others.add(shares.extract(at).mapped());
 }
 
-std::string PrefixSample::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  const auto write = [&out](const PrefixShare& of) {
-    for (const uint64_t number :
-         {of.keys, of.bytes, of.keys_without_expiry, of.bytes_without_expiry})
-      out.varint(number);
-  };
-  out.varint(sampled_keys);
-  out.varint(keys_on_disk);
-  write(others);
-  for (const auto& [prefix, share] : shares) {
-    out.varint(prefix.first);
-    out.sized(prefix.second);
-    write(share);
-  }
-  return bytes;
-}
+std::string PrefixSample::encode() const { return wire::encode(*this); }
 
 std::optional<PrefixSample> PrefixSample::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  const auto read = [&in] {
-    return PrefixShare{in.varint(), in.varint(), in.varint(), in.varint()};
-  };
-  PrefixSample sample;
-  sample.sampled_keys = in.varint();
-  sample.keys_on_disk = in.varint();
-  sample.others = read();
-  while (in.remaining() != 0) {
-    const Prefix prefix{static_cast<uint16_t>(in.varint()), in.sized()};
-    sample.shares[prefix] = read();
-  }
-  if (!in.ok()) return std::nullopt;
-  return sample;
+  return wire::decode<PrefixSample>(bytes);
 }
 
 }  // namespace quorate::redis

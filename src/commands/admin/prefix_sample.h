@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "quorate/engine/shard_env.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {
@@ -30,6 +31,9 @@ struct PrefixShare {
   uint64_t keys = 0, bytes = 0, keys_without_expiry = 0, bytes_without_expiry = 0;
 
   void add(const PrefixShare& other);
+  void fields(this auto& self, auto& io) {
+    io(self.keys, self.bytes, self.keys_without_expiry, self.bytes_without_expiry);
+  }
 };
 
 struct PrefixSample {
@@ -42,6 +46,9 @@ struct PrefixSample {
   void add(const PrefixSample& other);
   // Adds all but the largest prefixes to `others`.
   void keep_largest(size_t count);
+  void fields(this auto& self, auto& io) {
+    io(self.sampled_keys, self.keys_on_disk, self.others, wire::rest(self.shares));
+  }
   std::string encode() const;
   static std::optional<PrefixSample> decode(std::string_view bytes);
 };

@@ -69,25 +69,11 @@ constexpr std::array<std::string_view, 29> kClusterHelp{
     "    Do nothing, because the member list is saved whenever it changes.",
 };
 
-struct Refused {
-  std::string_view subcommand, reason;
-};
 constexpr std::string_view kSlotsFollow = "slots are assigned automatically from the member list";
 constexpr std::string_view kNoRoles = "no node is a replica of another as a whole";
 constexpr std::string_view kNoConfigEpochs = "there are no config epochs";
-constexpr Refused kRefused[] = {
-    {"addslots", kSlotsFollow},
-    {"addslotsrange", kSlotsFollow},
-    {"bumpepoch", kNoConfigEpochs},
-    {"delslots", kSlotsFollow},
-    {"delslotsrange", kSlotsFollow},
-    {"failover", kNoRoles},
-    {"flushslots", kSlotsFollow},
-    {"replicate", kNoRoles},
-    {"reset", "CLUSTER FORGET at another member removes a node from its cluster"},
-    {"set-config-epoch", kNoConfigEpochs},
-    {"setslot", kSlotsFollow},
-};
+constexpr std::string_view kUseForget =
+    "CLUSTER FORGET at another member removes a node from its cluster";
 
 using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Requester&) const;
 
@@ -314,12 +300,10 @@ void cluster_replicas_command(CommandContext& context) {
 // There is nothing to do: the member list is always saved before it takes effect.
 void cluster_saveconfig_command(CommandContext& context) { context.reply.ok(); }
 
-void cluster_refused_command(CommandContext& context) {
-  const std::string_view name = context.spec.name;
-  const auto* const refused = std::ranges::find(kRefused, name, &Refused::subcommand);
-  const std::string upper = runtime::upper_case(name);
-  context.reply.error(
-      fmt::format("ERR CLUSTER {} has no meaning here: {}", upper, refused->reason));
+template <const std::string_view& Reason>
+void refuse_cluster(CommandContext& context) {
+  const std::string name = runtime::upper_case(context.spec.name);
+  context.reply.error(fmt::format("ERR CLUSTER {} has no meaning here: {}", name, Reason));
 }
 
 // Every node serves every key, so this matters only if cluster-enabled turns redirections on.
@@ -349,28 +333,28 @@ constexpr HistoryEntry kSlotsHistory[] = {
 };
 
 constexpr CommandSpec kClusterSubcommands[] = {
-    CommandSpec("addslots", -3, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("addslots", -3, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>,
                 "slot:integer*", "3.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("addslotsrange", -4, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("addslotsrange", -4, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>,
                 "range(start-slot:integer end-slot:integer)*", "7.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("bumpepoch", 2, kChanges | kConstantTime, {}, &cluster_refused_command, "", "3.0.0",
-                "O(1)", "Is refused, because Quorate has no config epochs.",
+    CommandSpec("bumpepoch", 2, kChanges | kConstantTime, {}, &refuse_cluster<kNoConfigEpochs>, "",
+                "3.0.0", "O(1)", "Is refused, because Quorate has no config epochs.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("countkeysinslot", 3, kStale | kConstantTime | command_flag::kUsesSelectedDatabase,
                 {}, &cluster_countkeysinslot_command, "slot:integer", "3.0.0", "O(1)",
                 "Counts the keys that belong to one slot."),
-    CommandSpec("delslots", -3, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("delslots", -3, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>,
                 "slot:integer*", "3.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("delslotsrange", -4, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("delslotsrange", -4, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>,
                 "range(start-slot:integer end-slot:integer)*", "7.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("failover", -2, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("failover", -2, kChanges | kConstantTime, {}, &refuse_cluster<kNoRoles>,
                 "options<FORCE|TAKEOVER>?", "3.0.0", "O(1)",
                 "Is refused, because a cluster has no primary and fails over by itself."),
-    CommandSpec("flushslots", 2, kChanges | kConstantTime, {}, &cluster_refused_command, "",
+    CommandSpec("flushslots", 2, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>, "",
                 "3.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
     CommandSpec("forget", -3, kChanges | kConstantTime, {}, &cluster_forget_command,
@@ -404,18 +388,18 @@ constexpr CommandSpec kClusterSubcommands[] = {
                 "node-id", "5.0.0", "O(1)",
                 "Lists the replicas of a single coordinator; any other node has none.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("replicate", 3, kChanges | kConstantTime, {}, &cluster_refused_command, "node-id",
+    CommandSpec("replicate", 3, kChanges | kConstantTime, {}, &refuse_cluster<kNoRoles>, "node-id",
                 "3.0.0", "O(1)", "Is refused, because replicas belong to slots and not to nodes."),
     CommandSpec("reset", -2, kAdmin | kNoScript | kStale | kConstantTime, {},
-                &cluster_refused_command, "reset-type<HARD|SOFT>?", "3.0.0", "O(1)",
+                &refuse_cluster<kUseForget>, "reset-type<HARD|SOFT>?", "3.0.0", "O(1)",
                 "Is refused, because nodes leave with DYN.LEAVE or CLUSTER FORGET."),
     CommandSpec("saveconfig", 2, kChanges | kConstantTime, {}, &cluster_saveconfig_command, "",
                 "3.0.0", "O(1)",
                 "Does nothing, because the member list is saved whenever it changes."),
-    CommandSpec("set-config-epoch", 3, kChanges | kConstantTime, {}, &cluster_refused_command,
-                "config-epoch:integer", "3.0.0", "O(1)",
+    CommandSpec("set-config-epoch", 3, kChanges | kConstantTime, {},
+                &refuse_cluster<kNoConfigEpochs>, "config-epoch:integer", "3.0.0", "O(1)",
                 "Is refused, because Quorate has no config epochs."),
-    CommandSpec("setslot", -4, kChanges | kConstantTime, {}, &cluster_refused_command,
+    CommandSpec("setslot", -4, kChanges | kConstantTime, {}, &refuse_cluster<kSlotsFollow>,
                 "slot:integer "
                 "subcommand<IMPORTING=importing/node-id|MIGRATING=migrating/node-id|NODE=node/"
                 "node-id|STABLE>",

@@ -35,7 +35,6 @@ Recording::Recording(const BackupJob& job, const ServerUrl& node, uint64_t numbe
           }) {}
 
 void Recording::run(Worker& worker) {
-  running_ = &worker;
   std::optional<StreamPosition> from;
   if (resumed_) from = {resumed_->index.replication_id, resumed_->index.points.back().offset};
   status_ = reader_.read(worker, from, *this);
@@ -80,11 +79,11 @@ runtime::Status Recording::on_stream_begin() {
 runtime::Status Recording::store_users() {
   RemoteServer node(*job_.source.connector, node_);
   node.set_options({.attempts = 1, .accepts_loading = true});
-  const auto reply = node.execute(*running_, 0, {"ACL", "LIST"});
+  const auto reply = node.call(worker_, 0, {"ACL", "LIST"});
   if (!reply) return std::unexpected(reply.error());
   std::string lines;
-  if (!is_error((*reply)->text)) {
-    for (const std::string_view line : texts_in((*reply)->text)) lines.append(line).append("\n");
+  if (!is_error(*reply)) {
+    for (const std::string_view line : texts_in(*reply)) lines.append(line).append("\n");
   }
   if (std::exchange(users_, lines) == lines) return {};
   if (!lines.empty()) return checked(writer_->store_users(lines));

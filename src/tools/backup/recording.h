@@ -64,7 +64,6 @@ class Recording final : private StreamReader::Listener {
   runtime::Status status_;
   bool has_point_ = false, has_ended_ = false, has_disk_failed_ = false;
   std::optional<uint64_t> confirmed_us_;
-  Worker* running_ = nullptr;         // the worker, once it has started
   std::optional<std::string> users_;  // as they were last stored; empty if they cannot be read
   Worker worker_;
 };

@@ -79,9 +79,9 @@ class Restoring {
 
 runtime::Status Restoring::call(Worker& worker, RemoteServer& server,
                                 std::initializer_list<std::string_view> command) {
-  const auto reply = server.execute(worker, 0, command);
+  const auto reply = server.call(worker, 0, command);
   if (!reply) return std::unexpected(reply.error());
-  if (is_error((*reply)->text)) return server.refusal(*command.begin(), (*reply)->text);
+  if (is_error(*reply)) return server.refusal(*command.begin(), *reply);
   return {};
 }
 
@@ -96,14 +96,13 @@ void Restoring::report(std::string_view what, uint64_t done, uint64_t all) {
 
 // Returns whether the server is loading.
 runtime::Result<bool> Restoring::report_loading(RemoteServer& server, std::string_view what) {
-  const auto reply = server.execute(*worker_, 0, {"INFO", "persistence"});
+  const auto reply = server.call(*worker_, 0, {"INFO", "persistence"});
   if (!reply) return std::unexpected(reply.error());
   const auto number = [&](std::string_view field) {
-    return static_cast<uint64_t>(
-        object::parse_integer(info_field((*reply)->text, field)).value_or(0));
+    return static_cast<uint64_t>(object::parse_integer(info_field(*reply, field)).value_or(0));
   };
   report(what, number("loading_loaded_bytes"), number("loading_total_bytes"));
-  return info_field((*reply)->text, "loading") != "0";
+  return info_field(*reply, "loading") != "0";
 }
 
 runtime::Status Restoring::wait_for_staging() {
@@ -188,11 +187,11 @@ runtime::Status Restoring::add_missing_rules() {
   if (job_.rules.empty()) return {};
   RemoteServer target(*job_.copying.target.connector, job_.copying.target.url);
   target.set_options(kForLongCommands);
-  const auto listed = target.execute(*worker_, 0, {"DYN.COLOCATE", "LIST"});
+  const auto listed = target.call(*worker_, 0, {"DYN.COLOCATE", "LIST"});
   if (!listed) return std::unexpected(listed.error());
-  if (is_error((*listed)->text)) return target.refusal("DYN.COLOCATE", (*listed)->text);
+  if (is_error(*listed)) return target.refusal("DYN.COLOCATE", *listed);
   const auto name_of_rule = [](std::string_view rule) { return rule.substr(0, rule.find('=')); };
-  const auto present = texts_in((*listed)->text);
+  const auto present = texts_in(*listed);
   std::vector<std::string_view> missing;
   for (const std::string& rule : job_.rules) {
     if (!std::ranges::contains(present, name_of_rule(rule), name_of_rule))
@@ -201,11 +200,9 @@ runtime::Status Restoring::add_missing_rules() {
   if (missing.empty()) return {};
   std::vector<std::string_view> words{"DYN.COLOCATE", "ADD"};
   words.insert(words.end(), missing.begin(), missing.end());
-  CommandPipeline command;
-  command.add(words);
-  const auto reply = target.execute(*worker_, 0, command);
+  const auto reply = target.call(*worker_, 0, words);
   if (!reply) return std::unexpected(reply.error());
-  if (is_error((*reply)->text)) return target.refusal("DYN.COLOCATE", (*reply)->text);
+  if (is_error(*reply)) return target.refusal("DYN.COLOCATE", *reply);
   job_.copying.say(fmt::format("Added the colocation rules {}", fmt::join(missing, " ")));
   return {};
 }
@@ -223,10 +220,10 @@ runtime::Status Restoring::copy_idempotent_ids() {
     for (size_t i = 0; i < page.keys.size(); ++i) {
       if (!is_array((*replies)->each[i])) continue;  // The key is no stream.
       for (const std::string_view patch : texts_in((*replies)->each[i])) {
-        const auto reply = servers.target.execute(
-            own, page.db, {"XCFGSET", page.keys[i], kIdmpPatchOption, patch});
+        const auto reply =
+            servers.target.call(own, page.db, {"XCFGSET", page.keys[i], kIdmpPatchOption, patch});
         if (!reply) return std::unexpected(reply.error());
-        if (!is_error((*reply)->text)) continue;
+        if (!is_error(*reply)) continue;
         refused.add(
             fmt::format("Not restored: the idempotent IDs of {}, which need Quorate 0.15.0 "
                         "or later and the permission for XCFGSET",
@@ -243,9 +240,9 @@ runtime::Status Restoring::copy_idempotent_ids() {
 // Only a dump has the exact definitions and the aliases.
 runtime::Status Restoring::create_missing_indexes() {
   if (auto replayed = wait_for_staging(); !replayed) return replayed;
-  const auto names = staging_.execute(*worker_, 0, {"FT._LIST"});
+  const auto names = staging_.call(*worker_, 0, {"FT._LIST"});
   if (!names) return std::unexpected(names.error());
-  if (texts_in((*names)->text).empty()) return {};
+  if (texts_in(*names).empty()) return {};
   if (auto saved = call(*worker_, staging_, {"SAVE"}); !saved) return saved;
   const auto file = job_.files.open(job_.staging_dump, runtime::OpenMode::read_only);
   const auto bytes = file ? (*file)->size() : std::unexpected(file.error());
@@ -257,11 +254,9 @@ runtime::Status Restoring::create_missing_indexes() {
     // These replace nothing, and neither do the commands that add words to a list.
     if (words[0] == kSetAlias) command[0] = "FT.ALIASADD";
     if (words[0] == kCreateIndex) command[0] = "FT.CREATE";
-    CommandPipeline pipeline;
-    pipeline.add(command);
-    const auto reply = target_.execute(*worker_, 0, pipeline);
+    const auto reply = target_.call(*worker_, 0, command);
     if (!reply) return std::unexpected(reply.error());
-    const std::string_view text = (*reply)->text;
+    const std::string_view text = *reply;
     if (is_unknown_command(text)) {
       job_.copying.say("No search index is restored, because the server has no search");
       return {};

@@ -154,9 +154,9 @@ runtime::Status Follow::follow_once() {
 runtime::Status Follow::check_source() {
   RemoteServer source(*copying_.source.connector, copying_.source.url);
   source.set_options({.attempts = 1});
-  const auto reply = source.execute(*worker_, 0, {"INFO"});
+  const auto reply = source.call(*worker_, 0, {"INFO"});
   if (!reply) return std::unexpected(reply.error());
-  const std::string_view info = (*reply)->text;
+  const std::string_view info = *reply;
   if (is_error(info)) return source.refusal("INFO", info);
   const std::string address = source.url().address();
   if (info_field(info, "backup_last_time").empty()) {
@@ -181,9 +181,9 @@ runtime::Status Follow::connect_target() {
   target_ = topology->server;
   known_masters_ = topology->nodes;
   RemoteServer node(*target_.connector, target_.url);
-  const auto info = node.execute(*worker_, 0, {"INFO", "server"});
+  const auto info = node.call(*worker_, 0, {"INFO", "server"});
   if (!info) return std::unexpected(info.error());
-  if (!info_field((*info)->text, "quorate_version").empty()) {
+  if (!info_field(*info, "quorate_version").empty()) {
     return fatal_error(address + ": it is a Quorate, which can follow the source with REPLICAOF");
   }
   copy_ = std::make_unique<Copy>(*std::move(topology), stale_);
@@ -232,8 +232,7 @@ runtime::Status Follow::on_stream_begin() {
 runtime::Status Follow::write_full_copy() {
   if (auto connected = connect_target(); !connected) return connected;
   if (copying_.pattern.empty()) {  // The source's libraries follow in the stream.
-    CommandPipeline flush;
-    flush.add({"FUNCTION", "FLUSH"});
+    const std::string_view flush[] = {"FUNCTION", "FLUSH"};
     if (auto sent = copy_->target.change_functions(*worker_, flush, false); !sent) return sent;
   }
   if (auto dropped = indexes_.drop_all(); !dropped) return dropped;
@@ -283,9 +282,7 @@ runtime::Status Follow::apply(Args words) {
 runtime::Status Follow::apply_to_databases(Args words) {
   if (words[0] == "FUNCTION") {
     if (!copying_.pattern.empty()) return {};
-    CommandPipeline command;
-    command.add(words);
-    return copy_->target.change_functions(*worker_, command, true);
+    return copy_->target.change_functions(*worker_, words, true);
   }
   if (words[0] == "FLUSHDB" && copying_.source.url.db.value_or(db_) != db_) return {};
   return runtime::fail("The source has run " + std::string(words[0]));

@@ -197,12 +197,11 @@ class Import {
       if (piece.is_whole()) return std::string();
       if (!input.ok()) piece.payload.clear();  // The target refuses it and removes the key.
       const std::string ttl = std::to_string(piece.last ? ttl_ms_until(value.expiry_ms) : 0);
-      const auto replies = target.execute(
+      auto reply = target.call(
           worker, db, {"DYN.RESTORE", key, ttl, piece.payload, piece.position(), "REPLACE"});
-      if (!replies) return std::unexpected(replies.error());
-      const std::string_view reply = (*replies)->each[0];
-      if (piece.first && is_error(reply)) return std::string();
-      if (piece.last || is_error(reply)) return std::string(reply);
+      if (!reply) return reply;
+      if (piece.first && is_error(*reply)) return std::string();
+      if (piece.last || is_error(*reply)) return reply;
     }
   }
 

@@ -45,17 +45,14 @@ class PageQueue {
     const std::string count = std::to_string(kKeysAtATime);
     std::vector<std::string_view> command{"SCAN", cursor_, "COUNT", count};
     if (!pattern_.empty()) command.insert(command.end(), {"MATCH", pattern_});
-    CommandPipeline pipeline;
-    pipeline.add(command);
-    const auto reply = server.execute(worker, databases_.front(), pipeline);
-    if (!reply || is_error((*reply)->text)) {
-      status = reply ? runtime::fail(
-                           code_in_reply((*reply)->text),
-                           server.url().address() + ": " + std::string(reason_of((*reply)->text)))
+    const auto reply = server.call(worker, databases_.front(), command);
+    if (!reply || is_error(*reply)) {
+      status = reply ? runtime::fail(code_in_reply(*reply),
+                                     server.url().address() + ": " + std::string(reason_of(*reply)))
                      : std::unexpected(reply.error());
       return std::nullopt;
     }
-    ReplyReader reader((*reply)->text);
+    ReplyReader reader(*reply);
     reader.number('*');
     cursor_ = reader.bulk();
     KeyPage page{.db = databases_.front()};
@@ -143,10 +140,10 @@ runtime::Result<uint64_t> count_keys(Worker& worker, RemoteServer& node,
   if (!databases) return std::unexpected(databases.error());
   uint64_t keys = 0;
   for (const unsigned each : *databases) {
-    const auto reply = node.execute(worker, each, {"DBSIZE"});
+    const auto reply = node.call(worker, each, {"DBSIZE"});
     if (!reply) return std::unexpected(reply.error());
-    const auto count = integer_in_reply((*reply)->text);
-    if (!count) return node.refusal("DBSIZE", (*reply)->text);
+    const auto count = integer_in_reply(*reply);
+    if (!count) return node.refusal("DBSIZE", *reply);
     keys += static_cast<uint64_t>(*count);
   }
   return keys;

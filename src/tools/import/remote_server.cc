@@ -48,6 +48,15 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(
   return result;
 }
 
+runtime::Result<std::string> RemoteServer::call(Worker& worker, unsigned db,
+                                                std::span<const std::string_view> command) {
+  CommandPipeline pipeline;
+  pipeline.add(command);
+  const auto replies = execute(worker, db, pipeline);
+  if (!replies) return std::unexpected(replies.error());
+  return std::move((*replies)->text);
+}
+
 runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     Worker& worker, unsigned db, const CommandPipeline& pipeline) {
   if (reached_ && !connection_.is_open() && !options_.reconnects) {

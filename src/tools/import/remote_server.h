@@ -101,11 +101,12 @@ class RemoteServer final : private ServerConnection::Owner {
   // Executes the commands in database `db`, and suspends the worker until all replies have arrived.
   runtime::Result<std::unique_ptr<PipelineReplies>> execute(Worker& worker, unsigned db,
                                                             const CommandPipeline& pipeline);
-  runtime::Result<std::unique_ptr<PipelineReplies>> execute(
-      Worker& worker, unsigned db, std::initializer_list<std::string_view> command) {
-    CommandPipeline pipeline;
-    pipeline.add(command);
-    return execute(worker, db, pipeline);
+  // Executes one command, and returns its reply.
+  runtime::Result<std::string> call(Worker& worker, unsigned db,
+                                    std::span<const std::string_view> command);
+  runtime::Result<std::string> call(Worker& worker, unsigned db,
+                                    std::initializer_list<std::string_view> command) {
+    return call(worker, db, std::span(command.begin(), command.size()));
   }
 
  private:

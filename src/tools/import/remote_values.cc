@@ -86,13 +86,8 @@ runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Wo
   const auto replies = server.execute(worker, db, pipeline);
   if (!replies) return std::unexpected(replies.error());
   const uint64_t now_ms = worker.loop().clock().monotonic_us() / 1000;
-  const SendCommand send =
-      [&](std::span<const std::string_view> command) -> runtime::Result<std::string> {
-    CommandPipeline single;
-    single.add(command);
-    const auto reply = server.execute(worker, db, single);
-    if (!reply) return std::unexpected(reply.error());
-    return std::move((*reply)->text);
+  const SendCommand send = [&](std::span<const std::string_view> command) {
+    return server.call(worker, db, command);
   };
   std::vector<CopiedValue> values(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {

@@ -152,16 +152,8 @@ std::vector<std::vector<std::string>> synonyms_from_dump(std::string_view name,
 }  // namespace
 
 runtime::Result<std::vector<RemoteIndex>> read_indexes(Worker& worker, RemoteServer& server) {
-  const auto ask =
-      [&](std::initializer_list<std::string_view> command) -> runtime::Result<std::string> {
-    CommandPipeline pipeline;
-    pipeline.add(command);
-    const auto replies = server.execute(worker, 0, pipeline);
-    if (!replies) return std::unexpected(replies.error());
-    return std::string((*replies)->each[0]);
-  };
   std::vector<RemoteIndex> indexes;
-  const auto list = ask({"FT._LIST"});
+  const auto list = server.call(worker, 0, {"FT._LIST"});
   if (!list) return std::unexpected(list.error());
   if (is_unknown_command(*list)) return indexes;
   if (list->starts_with("-NOPERM"))
@@ -169,10 +161,11 @@ runtime::Result<std::vector<RemoteIndex>> read_indexes(Worker& worker, RemoteSer
   if (is_error(*list)) return server.refusal("FT._LIST", *list);
   for (const std::string_view element : elements_in_reply(*list)) {
     const std::string_view name = text_in_reply(element);
-    const auto info = ask({"FT.INFO", name});
+    const auto info = server.call(worker, 0, {"FT.INFO", name});
     if (!info) return std::unexpected(info.error());
     if (is_error(*info)) return server.refusal("FT.INFO", *info);
-    const auto synonyms = ask({"FT.SYNDUMP", name});  // valkey-search lacks the command.
+    // valkey-search lacks this command.
+    const auto synonyms = server.call(worker, 0, {"FT.SYNDUMP", name});
     if (!synonyms) return std::unexpected(synonyms.error());
     if (is_error(*synonyms) && !is_unknown_command(*synonyms))
       return server.refusal("FT.SYNDUMP", *synonyms);

@@ -69,15 +69,13 @@ runtime::Result<std::vector<TargetMasters::Outcome>> TargetMasters::execute(
   return outcomes;
 }
 
-runtime::Status TargetMasters::change_functions(Worker& worker, const CommandPipeline& command,
-                                                bool required) {
+runtime::Status TargetMasters::change_functions(Worker& worker, Args command, bool required) {
   for (const auto& [address, master] : masters_) {
-    const auto replies = master.server->execute(worker, 0, command);
-    if (!replies) return std::unexpected(replies.error());
-    const std::string_view reply = (*replies)->each[0];
-    if (!is_error(reply) || (!required && is_unknown_command(reply))) continue;
-    runtime::Error error = master.server->refusal("FUNCTION", reply).error();
-    if (is_sign_of_failover(reply)) return runtime::fail(error.message);
+    const auto reply = master.server->call(worker, 0, command);
+    if (!reply) return std::unexpected(reply.error());
+    if (!is_error(*reply) || (!required && is_unknown_command(*reply))) continue;
+    runtime::Error error = master.server->refusal("FUNCTION", *reply).error();
+    if (is_sign_of_failover(*reply)) return runtime::fail(error.message);
     error.message += "\nWith --match '*', function libraries are left alone.";
     return std::unexpected(error);
   }

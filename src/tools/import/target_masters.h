@@ -13,6 +13,8 @@
 #include <string>
 #include <vector>
 
+#include "quorate/protocol/resp/request_parser.h"
+
 #include "tools/import/topology.h"
 
 namespace quorate::redis {
@@ -33,7 +35,7 @@ class TargetMasters {
                                                 std::span<const uint16_t> slots);
   // Executes a FUNCTION command on every master. It fails if one that has functions refuses it, or
   // if one lacks them although `required` is set.
-  runtime::Status change_functions(Worker& worker, const CommandPipeline& command, bool required);
+  runtime::Status change_functions(Worker& worker, Args command, bool required);
   // Fails if a master may have lost keys: it has lost its connection, has become a replica, or has
   // evicted keys since the first check.
   runtime::Status check(Worker& worker);

@@ -116,14 +116,14 @@ runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool s
     master.url.host = host;
     master.url.port = master.port;
     RemoteServer node(*server.connector, master.url);
-    const auto reply = node.execute(worker, 0, {"CLUSTER", "NODES"});
+    const auto reply = node.call(worker, 0, {"CLUSTER", "NODES"});
     if (!reply) {
       reason = reply.error().message;
       if (reply.error().code == runtime::ErrorCode::no_permission) code = reply.error().code;
       continue;
     }
-    if (is_error((*reply)->text)) return node.refusal("CLUSTER NODES", (*reply)->text);
-    master.cluster_nodes = text_in_reply((*reply)->text);
+    if (is_error(*reply)) return node.refusal("CLUSTER NODES", *reply);
+    master.cluster_nodes = text_in_reply(*reply);
     if (announced || own_line_in(master.cluster_nodes).id.starts_with(master.id)) return {};
     reason = "another node answers at " + master.url.address();
   }
@@ -198,11 +198,11 @@ runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& serv
   const auto sharded = is_sharded(worker, first);
   if (!sharded) return std::unexpected(sharded.error());
   if (!*sharded) return Topology{.server = server, .nodes = {server.url}};
-  const auto slots = first.execute(worker, 0, {"CLUSTER", "SLOTS"});
+  const auto slots = first.call(worker, 0, {"CLUSTER", "SLOTS"});
   if (!slots) return std::unexpected(slots.error());
-  if (is_error((*slots)->text)) return first.refusal("CLUSTER SLOTS", (*slots)->text);
+  if (is_error(*slots)) return first.refusal("CLUSTER SLOTS", *slots);
   Topology topology{.server = server};
-  auto masters = slot_masters_in((*slots)->text, topology);
+  auto masters = slot_masters_in(*slots, topology);
   if (!masters) return std::unexpected(masters.error());
   for (SlotMaster& master : *masters) {
     const bool shares_port = std::ranges::count(*masters, master.port, &SlotMaster::port) > 1;
@@ -221,10 +221,10 @@ runtime::Result<std::vector<ServerUrl>> read_all_nodes(Worker& worker, const Ser
   if (!sharded) return std::unexpected(sharded.error());
   std::vector<ServerUrl> nodes{server.url};
   if (!*sharded) return nodes;
-  const auto reply = first.execute(worker, 0, {"CLUSTER", "NODES"});
+  const auto reply = first.call(worker, 0, {"CLUSTER", "NODES"});
   if (!reply) return std::unexpected(reply.error());
-  if (is_error((*reply)->text)) return first.refusal("CLUSTER NODES", (*reply)->text);
-  for (std::string_view lines = text_in_reply((*reply)->text); !lines.empty();) {
+  if (is_error(*reply)) return first.refusal("CLUSTER NODES", *reply);
+  for (std::string_view lines = text_in_reply(*reply); !lines.empty();) {
     const ClusterNodeLine line = next_cluster_node(lines);
     if (!line.is_myself()) nodes.push_back(url_of_node(server.url, line.address));
   }

@@ -88,13 +88,13 @@ class UserImport {
  private:
   runtime::Result<UserRules> read_users(Worker& worker) const {
     RemoteServer source(*copying_.source.connector, copying_.source.url);
-    const auto reply = source.execute(worker, 0, {"ACL", "LIST"});
+    const auto reply = source.call(worker, 0, {"ACL", "LIST"});
     if (!reply) return std::unexpected(reply.error());
     UserRules users;
-    for (const std::string_view line : texts_in((*reply)->text)) {
+    for (const std::string_view line : texts_in(*reply)) {
       if (!add_user(line, users)) return source.refusal("ACL LIST", line);
     }
-    if (users.empty()) return source.refusal("ACL LIST", (*reply)->text);
+    if (users.empty()) return source.refusal("ACL LIST", *reply);
     return users;
   }
 
@@ -130,16 +130,14 @@ class UserImport {
     for (const auto& [name, rules] : users) {
       std::vector<std::string_view> words{"ACL", "SETUSER", name};
       words.insert(words.end(), rules.begin(), rules.end());
-      CommandPipeline command;
-      command.add(words);
-      const auto reply = node.execute(worker, 0, command);
+      const auto reply = node.call(worker, 0, words);
       if (!reply) return std::unexpected(reply.error());
-      if (text_in_reply((*reply)->text) == "OK") {
+      if (text_in_reply(*reply) == "OK") {
         marks.add({"ACL", "SETUSER", name, cluster::kImportedUserRule});
         continue;
       }
       failed_.add(fmt::format("Not copied: the user {} to {}: {}", redis::quoted(name),
-                              node.url().address(), failure_of("ACL SETUSER", (*reply)->text)));
+                              node.url().address(), failure_of("ACL SETUSER", *reply)));
     }
     return marks.text.empty() ? runtime::Status() : mark_as_imported(worker, node, marks);
   }

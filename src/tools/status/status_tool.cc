@@ -119,17 +119,16 @@ struct StatusJob {
     RemoteServer node(*server.connector, server.url);
     node.set_options(
         {.response_timeout_us = kStatusResponseTimeoutUs, .attempts = 1, .accepts_loading = true});
-    const auto replies = node.execute(worker, 0, {"DYN.STATUS"});
-    if (!replies) return std::unexpected(replies.error());
-    const std::string_view reply = (*replies)->text;
-    if (is_unknown_command(reply)) {
+    const auto reply = node.call(worker, 0, {"DYN.STATUS"});
+    if (!reply) return std::unexpected(reply.error());
+    if (is_unknown_command(*reply)) {
       return runtime::fail(server.url.address() +
                            " lacks DYN.STATUS: --status needs Quorate 0.12.1 or later there");
     }
-    const auto screen = status_screen(reply);
-    if (!screen) return node.refusal("DYN.STATUS", reply);
-    const auto events = node.execute(worker, 0, {"DYN.EVENTS", kScreenEvents});
-    say(screen->text + (events ? events_screen((*events)->text) : ""));
+    const auto screen = status_screen(*reply);
+    if (!screen) return node.refusal("DYN.STATUS", *reply);
+    const auto events = node.call(worker, 0, {"DYN.EVENTS", kScreenEvents});
+    say(screen->text + (events ? events_screen(*events) : ""));
     return screen->healthy ? runtime::Status() : runtime::fail("The cluster is not healthy.");
   }
 };

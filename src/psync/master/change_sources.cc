@@ -5,6 +5,7 @@
 
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 namespace {
@@ -101,14 +102,9 @@ void ChangeSources::acknowledge_batch(size_t source) {
 
 void ChangeSources::begin_full_sync(runtime::Task begun) {
   own_->begin_full_sync();
-  if (remote_.empty()) return begun();
-  begun_ = std::move(begun);
-  missing_ = remote_.size();
-  for (const auto& each : remote_) {
-    each->set_full_sync(true, [this] {
-      if (--missing_ == 0) std::exchange(begun_, nullptr)();
-    });
-  }
+  const runtime::Join<> confirmations;
+  for (const auto& each : remote_) each->set_full_sync(true, confirmations.expect());
+  confirmations.then(std::move(begun));
 }
 
 void ChangeSources::end_full_sync() {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/engine/shard_env.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 
@@ -20,7 +21,9 @@ void FailoverCatchUp::check_members() {
 }
 
 void FailoverCatchUp::start() {
-  const std::shared_ptr<Round> round = round_ = std::make_shared<Round>();
+  constexpr uint64_t kRetryUs = 1'000'000;
+  round_ = std::make_shared<bool>();
+  const runtime::Join<runtime::Status> pulls;
   coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const auto view = cluster.view();
   const auto& shape = env_.store().shape();
@@ -33,23 +36,14 @@ void FailoverCatchUp::start() {
       if (place != view->self() && replica.healthy()) others.push_back(replica.id);
     }
     if (others.empty() || others.size() + 1 == view->replicas(slot).size()) continue;
-    ++round->pulls;
-    cluster.puller().pull(slot, std::move(others),
-                          [this, weak = std::weak_ptr(round)](const runtime::Status& status) {
-                            if (weak.expired()) return;
-                            round_->failed = round_->failed || !status;
-                            pulled();
-                          });
+    cluster.puller().pull(slot, std::move(others), pulls.expect());
   }
-  pulled();
-}
-
-void FailoverCatchUp::pulled() {
-  constexpr uint64_t kRetryUs = 1'000'000;
-  if (--round_->pulls != 0) return;
-  if (!round_->failed) return round_.reset();
-  env_.run_after(kRetryUs, [this, weak = std::weak_ptr(round_)] {
-    if (!weak.expired()) start();
+  pulls.then([this, round = std::weak_ptr(round_)](const std::vector<runtime::Status>& all) {
+    if (round.expired()) return;
+    if (std::ranges::all_of(all, &runtime::Status::has_value)) return round_.reset();
+    env_.run_after(kRetryUs, [this, round] {
+      if (!round.expired()) start();
+    });
   });
 }
 

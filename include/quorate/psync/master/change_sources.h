@@ -58,8 +58,6 @@ class ChangeSources {
   FailoverCatchUp catch_up_;
   std::unique_ptr<ShardChanges> own_;
   std::vector<std::unique_ptr<Remote>> remote_;
-  runtime::Task begun_;
-  size_t missing_ = 0;  // The number of remote sources that have not confirmed begin_full_sync().
 };
 
 }  // namespace quorate::redis

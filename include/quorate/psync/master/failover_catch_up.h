@@ -25,17 +25,11 @@ class FailoverCatchUp {
   bool is_running() const { return round_ != nullptr; }
 
  private:
-  struct Round {
-    size_t pulls = 1;  // unfinished ones, and one while they are being started
-    bool failed = false;
-  };
-
   void start();
-  void pulled();
 
   ShardEnv& env_;
   std::vector<object::NodeId> failed_;
-  std::shared_ptr<Round> round_;  // Callbacks hold a weak pointer to it.
+  std::shared_ptr<bool> round_;  // Callbacks hold a weak pointer to it.
 };
 
 }  // namespace quorate::redis

@@ -34,9 +34,7 @@ void LinkOutbox::end_turn() {
   if (collected_bytes_ == 0) return;
   const uint64_t waited_us = context_.now_us() - flushed_us_;
   if (waited_us >= kCollectUs || collected_bytes_ >= kCollectBytes) return flush();
-  if (flush_timer_ != nullptr) return;
-  flush_timer_ = context_.env().loop().start_timer(
-      kCollectUs - waited_us, 0, [this] { const auto timer = std::move(flush_timer_); });
+  context_.env().loop().start_once(flush_timer_, kCollectUs - waited_us, [] {});
 }
 
 void LinkOutbox::flush() {

@@ -87,10 +87,7 @@ void SnapshotDump::end_barrier() {
 
 Async<void> SnapshotDump::run_and_report() {
   const Status status = co_await run();
-  report_ = env_.loop().start_timer(0, 0, [this, status] {
-    const auto timer = std::move(report_);
-    std::exchange(ended_, nullptr)(status);
-  });
+  env_.loop().start_once(report_, 0, [this, status] { std::exchange(ended_, nullptr)(status); });
 }
 
 Async<Status> SnapshotDump::run() {

@@ -99,10 +99,8 @@ void ClusterSurvey::hurry() {
 }
 
 void ClusterSurvey::schedule(uint64_t delay_us) {
-  timer_ = parts_.env.loop().start_timer(delay_us, 0, [this] {
-    const auto timer = std::move(timer_);
-    begin();
-  });
+  timer_ = nullptr;
+  parts_.env.loop().start_once(timer_, delay_us, [this] { begin(); });
 }
 
 void ClusterSurvey::begin() {

@@ -35,10 +35,8 @@ void LeftOutCounter::save() {
 
 void LeftOutCounter::save_later() {
   constexpr uint64_t kIntervalUs = 1'000'000;
-  timer_ = env_.loop().start_timer(kIntervalUs, 0, [this] {
-    const auto timer = std::move(timer_);
-    save();
-  });
+  timer_ = nullptr;
+  env_.loop().start_once(timer_, kIntervalUs, [this] { save(); });
 }
 
 bool LeftOutCounter::is_unreported() const {

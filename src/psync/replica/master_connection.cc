@@ -60,10 +60,8 @@ void MasterConnection::close() {
 // ---- the connection
 
 void MasterConnection::connect_after(uint64_t delay_us) {
-  retry_ = loop().start_timer(delay_us, 0, [this] {
-    const auto timer = std::move(retry_);
-    connect();
-  });
+  retry_ = nullptr;
+  loop().start_once(retry_, delay_us, [this] { connect(); });
 }
 
 void MasterConnection::connect() {

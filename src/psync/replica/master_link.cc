@@ -171,10 +171,7 @@ void MasterLinkImpl::retry(const std::string& reason, bool full_resync) {
   if (has_forked) retry_us_ = std::min(retry_us_ * 2, kRetryMaxUs);
   stop();
   update_stats();
-  retry_ = loop().start_timer(retry_us_, 0, [this] {
-    const auto timer = std::move(retry_);
-    start();
-  });
+  loop().start_once(retry_, retry_us_, [this] { start(); });
 }
 
 void MasterLinkImpl::update_stats() {

@@ -113,4 +113,8 @@ void SnapshotBarrier::notify_all(SnapshotRequest::Step step) {
   }
 }
 
+void end_barrier(std::unique_ptr<SnapshotBarrier>& barrier) {
+  if (barrier != nullptr) std::exchange(barrier, nullptr)->notify_all(SnapshotRequest::Step::end);
+}
+
 }  // namespace quorate::redis

@@ -78,11 +78,7 @@ SnapshotDump::SnapshotDump(ShardEnv& env, SnapshotParticipant& snapshots,
 void SnapshotDump::cancel() {
   running_ = {};
   report_ = nullptr;
-  end_barrier();
-}
-
-void SnapshotDump::end_barrier() {
-  if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
+  end_barrier(barrier_);
 }
 
 Async<void> SnapshotDump::run_and_report() {
@@ -97,7 +93,7 @@ Async<Status> SnapshotDump::run() {
     if (begun_) begun_();
 
     const runtime::Result<SnapshotResponse> outcome = co_await write_file(barrier_.get());
-    end_barrier();
+    end_barrier(barrier_);
     if (!outcome) co_return std::unexpected(outcome.error());
     if (!outcome->is_refusal()) co_return Status();
     if (outcome->kind != Kind::unavailable || begun_ || files == kFilesBegunMax) {
@@ -122,7 +118,7 @@ Async<Status> SnapshotDump::pass_barrier() {
     barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare);
     const SnapshotResponse outcome = co_await barrier_->pass();
     if (!outcome.is_refusal()) co_return Status();
-    end_barrier();
+    end_barrier(barrier_);
 
     if (outcome.kind != Kind::unavailable) {
       unavailable_deadline_us.reset();

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -63,5 +64,8 @@ class SnapshotBarrier {
   const IsUnchanged is_unchanged_;
   std::vector<Destination> shards_;
 };
+
+// Sends `end` to all shards and destroys the barrier, unless it is null.
+void end_barrier(std::unique_ptr<SnapshotBarrier>& barrier);
 
 }  // namespace quorate::redis

@@ -61,7 +61,6 @@ class SnapshotDump {
   static runtime::Status finish_file(Output& output);
   // Writes run in the order in which these coroutines are started.
   runtime::Async<runtime::Status> on_disk(Write write);
-  void end_barrier();
   uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
   ShardEnv& env_;

@@ -28,7 +28,7 @@ runtime::Async<StreamBarrier::Outcome> StreamBarrier::pass() {
   barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare,
                                                [this] { return is_stream_unchanged(); });
   SnapshotResponse response = co_await barrier_->pass();
-  end_barrier();
+  end_barrier(barrier_);
   if (!response.is_refusal()) {
     failed_pauses_ = 0;
     co_return Outcome{.time_ms = observed_ms_};
@@ -49,12 +49,8 @@ bool StreamBarrier::is_stream_unchanged() {
 }
 
 void StreamBarrier::reset() {
-  end_barrier();
+  end_barrier(barrier_);
   failed_pauses_ = 0;
-}
-
-void StreamBarrier::end_barrier() {
-  if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
 }
 
 }  // namespace quorate::redis

@@ -12,7 +12,7 @@ constexpr uint64_t kStreamFlushPauseUs = 50'000;
 void StreamFlush::start(Done done) {
   waiters_.push_back(std::move(done));
   running_ = run();
-  end_barrier();
+  end_barrier(barrier_);
   running_.start();
 }
 
@@ -27,7 +27,7 @@ runtime::Async<void> StreamFlush::run() {
     barrier_ = std::make_unique<SnapshotBarrier>(env_, snapshots_, prepare,
                                                  [this] { return !stream_.has_pending_flushdb(); });
     const SnapshotResponse outcome = co_await barrier_->pass();
-    end_barrier();
+    end_barrier(barrier_);
     if (!outcome.is_refusal()) break;
     if (clock.monotonic_us() >= deadline_us) {
       status = runtime::fail(outcome.bytes);
@@ -39,10 +39,6 @@ runtime::Async<void> StreamFlush::run() {
   env_.loop().post([waiters = std::exchange(waiters_, {}), status]() mutable {
     for (Done& done : waiters) done(status);
   });
-}
-
-void StreamFlush::end_barrier() {
-  if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
 }
 
 }  // namespace quorate::redis

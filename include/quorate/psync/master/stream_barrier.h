@@ -45,7 +45,6 @@ class StreamBarrier {
 
  private:
   bool is_stream_unchanged();
-  void end_barrier();
 
   ShardEnv& env_;
   SnapshotParticipant& snapshots_;

@@ -36,7 +36,6 @@ class StreamFlush {
 
  private:
   runtime::Async<void> run();
-  void end_barrier();
 
   ShardEnv& env_;
   SnapshotParticipant& snapshots_;

@@ -42,7 +42,6 @@ constexpr CodedCommand kCodedCommands[] = {
     {"hello", CommandCode::hello},
     {"increx", CommandCode::increx},
     {"migrate", CommandCode::migrate},
-    {"monitor", CommandCode::monitor},
     {"mset", CommandCode::mset},
     {"multi", CommandCode::multi},
     {"ping", CommandCode::ping},

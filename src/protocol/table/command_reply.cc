@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -16,22 +17,16 @@ constexpr size_t kFirstName = 2;  // behind COMMAND and its subcommand
 
 using Specs = std::vector<const CommandSpec*>;
 
-Specs all_commands(const CommandTable& table) {
+// The commands that the request names, null for those that do not exist. Without names, all.
+Specs commands_asked_for(const CommandTable& table, Args args) {
   Specs specs;
-  for (const CommandSpec& spec : table.commands()) specs.push_back(&spec);
-  return specs;
-}
-
-// The commands that the request names, null for those that do not exist.
-Specs named_commands(const CommandTable& table, Args args) {
-  Specs specs;
+  if (args.size() <= kFirstName) {
+    for (const CommandSpec& spec : table.commands()) specs.push_back(&spec);
+    return specs;
+  }
   for (const std::string_view name : args.subspan(kFirstName))
     specs.push_back(table.find_full(name));
   return specs;
-}
-
-Specs commands_asked_for(const CommandTable& table, Args args) {
-  return args.size() <= kFirstName ? all_commands(table) : named_commands(table, args);
 }
 
 void write_names(Bits bits, ConstList<NamedBit> names, std::string_view prefix,
@@ -44,67 +39,51 @@ void write_names(Bits bits, ConstList<NamedBit> names, std::string_view prefix,
   }
 }
 
-void write_begin_search(const KeySpec& spec, ReplyWriter& reply) {
-  reply.bulk("begin_search");
+// Writes one step of a search for keys, up to the header of the map of its parameters.
+void begin_key_search(std::string_view type, size_t parameters, ReplyWriter& reply) {
   reply.map(2);
   reply.bulk("type");
+  reply.bulk(type);
+  reply.bulk("spec");
+  reply.map(parameters);
+}
+
+void write_parameter(std::string_view name, int64_t value, ReplyWriter& reply) {
+  reply.bulk(name);
+  reply.integer(value);
+}
+
+void write_begin_search(const KeySpec& spec, ReplyWriter& reply) {
+  reply.bulk("begin_search");
   switch (spec.begin) {
     case KeySpec::Begin::index:
-      reply.bulk("index");
-      reply.bulk("spec");
-      reply.map(1);
-      reply.bulk("index");
-      reply.integer(spec.index);
-      return;
+      begin_key_search("index", 1, reply);
+      return write_parameter("index", spec.index, reply);
     case KeySpec::Begin::keyword:
-      reply.bulk("keyword");
-      reply.bulk("spec");
-      reply.map(2);
+      begin_key_search("keyword", 2, reply);
       reply.bulk("keyword");
       reply.bulk(spec.keyword);
-      reply.bulk("startfrom");
-      reply.integer(spec.start_from);
-      return;
+      return write_parameter("startfrom", spec.start_from, reply);
     case KeySpec::Begin::unknown:
-      reply.bulk("unknown");
-      reply.bulk("spec");
-      reply.map(0);
-      return;
+      return begin_key_search("unknown", 0, reply);
   }
 }
 
 void write_find_keys(const KeySpec& spec, ReplyWriter& reply) {
   reply.bulk("find_keys");
-  reply.map(2);
-  reply.bulk("type");
   switch (spec.find) {
     case KeySpec::Find::range:
-      reply.bulk("range");
-      reply.bulk("spec");
-      reply.map(3);
-      reply.bulk("lastkey");
-      reply.integer(spec.last_key);
-      reply.bulk("keystep");
-      reply.integer(spec.key_step);
-      reply.bulk("limit");
-      reply.integer(spec.limit);
-      return;
+      begin_key_search("range", 3, reply);
+      write_parameter("lastkey", spec.last_key, reply);
+      write_parameter("keystep", spec.key_step, reply);
+      return write_parameter("limit", spec.limit, reply);
     case KeySpec::Find::keynum:
-      reply.bulk("keynum");
-      reply.bulk("spec");
-      reply.map(3);
-      reply.bulk("keynumidx");
-      reply.integer(spec.key_num_index);
-      reply.bulk("firstkey");
-      reply.integer(spec.first_key);
-      reply.bulk("keystep");
-      reply.integer(spec.key_step);
-      return;
+      begin_key_search("keynum", 3, reply);
+      write_parameter("keynumidx", spec.key_num_index, reply);
+      write_parameter("firstkey", spec.first_key, reply);
+      return write_parameter("keystep", spec.key_step, reply);
     case KeySpec::Find::unknown:
-      reply.bulk("unknown");
-      reply.bulk("spec");
-      reply.map(0);
-      return;
+      return begin_key_search("unknown", 0, reply);
   }
 }
 
@@ -255,49 +234,25 @@ void write_docs(const CommandSpec& spec, ReplyWriter& reply) {
   }
 }
 
-// The FILTERBY option of COMMAND LIST.
-struct Filter {
-  enum class Kind : uint8_t { all, module, category, pattern };
-  Kind kind = Kind::all;
-  std::string_view pattern = {};
-  Bits category = 0;
-
-  bool accepts(const CommandSpec& spec) const {
-    switch (kind) {
-      case Kind::all:
-        return true;
-      case Kind::module:
-        // The commands of a module without a data type form a group of its name.
-        return spec.has(command_flag::kModule) &&
-               (spec.type != nullptr ? spec.type->module->name : spec.group.name) == pattern;
-      case Kind::category:
-        return (spec.categories & category) != 0;
-      case Kind::pattern:
-        return glob_match(pattern, spec.full_name, true);
-    }
-    return false;
-  }
-};
-
-// Returns false on a syntax error.
-bool parse_filter(Args args, Filter& filter) {
-  if (args.size() == kFirstName) return true;
-  if (args.size() != kFirstName + 3 || !same_name(args[kFirstName], "FILTERBY")) return false;
+// Returns the FILTERBY option of COMMAND LIST, or null on a syntax error.
+std::function<bool(const CommandSpec&)> parse_filter(Args args) {
+  if (args.size() == kFirstName) return [](const CommandSpec&) { return true; };
+  if (args.size() != kFirstName + 3 || !same_name(args[kFirstName], "FILTERBY")) return nullptr;
   const std::string_view kind = args[kFirstName + 1];
   const std::string_view value = args[kFirstName + 2];
   if (same_name(kind, "MODULE")) {
-    filter.kind = Filter::Kind::module;
-    filter.pattern = value;
-  } else if (same_name(kind, "ACLCAT")) {
-    filter.kind = Filter::Kind::category;
-    filter.category = acl_category_by_name(value).value_or(0);
-  } else if (same_name(kind, "PATTERN")) {
-    filter.kind = Filter::Kind::pattern;
-    filter.pattern = value;
-  } else {
-    return false;
+    // The commands of a module without a data type form a group of its name.
+    return [value](const CommandSpec& spec) {
+      return spec.has(command_flag::kModule) &&
+             (spec.type != nullptr ? spec.type->module->name : spec.group.name) == value;
+    };
   }
-  return true;
+  if (same_name(kind, "ACLCAT")) {
+    const Bits category = acl_category_by_name(value).value_or(0);
+    return [category](const CommandSpec& spec) { return (spec.categories & category) != 0; };
+  }
+  if (!same_name(kind, "PATTERN")) return nullptr;
+  return [value](const CommandSpec& spec) { return glob_match(value, spec.full_name, true); };
 }
 
 void reply_keys(const CommandTable& table, Args args, bool with_flags, ReplyWriter& reply) {
@@ -345,13 +300,13 @@ void reply_command_docs(const CommandTable& table, Args args, ReplyWriter& reply
 }
 
 void reply_command_list(const CommandTable& table, Args args, ReplyWriter& reply) {
-  Filter filter;
-  if (!parse_filter(args, filter)) return reply.error("ERR syntax error");
+  const auto accepts = parse_filter(args);
+  if (!accepts) return reply.error("ERR syntax error");
   Specs listed;
   for (const CommandSpec& spec : table.commands()) {
-    if (filter.accepts(spec)) listed.push_back(&spec);
+    if (accepts(spec)) listed.push_back(&spec);
     for (const CommandSpec& sub : spec.subcommands) {
-      if (filter.accepts(sub)) listed.push_back(&sub);
+      if (accepts(sub)) listed.push_back(&sub);
     }
   }
   reply.array(listed.size());

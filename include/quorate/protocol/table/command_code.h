@@ -46,7 +46,6 @@ enum class CommandCode : uint8_t {
   hello,
   increx,
   migrate,
-  monitor,
   mset,
   multi,
   ping,

@@ -165,8 +165,7 @@ void RegionCatchUp::update_replicas() {
   });
   replicas.erase(view.self());
   for (const auto& [place, slots] : replicas) {
-    std::string body;
-    slots.encode(body);
+    const std::string body = wire::encode(slots);
     const object::NodeId node = view.member(place).id;
     router_.call({node, context_.env().shard()}, LinkService::pull, body,
                  [this, node](const LinkResponse& response) {

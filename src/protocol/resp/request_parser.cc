@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/object/counter.h"
 #include "quorate/object/hex.h"
 
 namespace quorate::redis {
@@ -22,16 +23,6 @@ bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 // Matches C's isspace in the "C" locale.
 bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
-
-// Parses like Redis's string2ll: decimal, with no plus sign, leading zeros, spaces or overflow.
-bool parse_integer(std::string_view text, int64_t& value) {
-  const bool negative = !text.empty() && text[0] == '-';
-  const std::string_view digits = negative ? text.substr(1) : text;
-  if (digits.empty() || !is_digit(digits[0])) return false;
-  if (digits[0] == '0' && (negative || digits.size() > 1)) return false;
-  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return problem == std::errc() && end == text.data() + text.size();
-}
 
 uint32_t digit_value(char c) { return static_cast<uint8_t>(c - '0'); }
 
@@ -77,20 +68,9 @@ inline const char* short_number(const char* at, const char* end, uint32_t& value
 
 // Returns the character that a backslash followed by `c` stands for between double quotes.
 char unescaped(char c) {
-  switch (c) {
-    case 'n':
-      return '\n';
-    case 'r':
-      return '\r';
-    case 't':
-      return '\t';
-    case 'b':
-      return '\b';
-    case 'a':
-      return '\a';
-    default:
-      return c;
-  }
+  constexpr std::string_view kLetters = "nrtba", kControls = "\n\r\t\b\a";
+  const size_t at = kLetters.find(c);
+  return at == std::string_view::npos ? c : kControls[at];
 }
 
 }  // namespace
@@ -199,14 +179,13 @@ ParseStatus RequestParser::take_count(std::string_view input) {
   const ParseStatus status =
       find_header_end(input, "Protocol error: too big mbulk count string", line);
   if (status != ParseStatus::complete) return status;
-  int64_t count;
-  if (!parse_integer(line.substr(1), count) || count > limits_.args_max)
-    return fail("Protocol error: invalid multibulk length");
-  if (count > kUnauthenticatedArgsMax && !limits_.authenticated)
+  const auto count = object::parse_integer(line.substr(1));
+  if (!count || *count > limits_.args_max) return fail("Protocol error: invalid multibulk length");
+  if (*count > kUnauthenticatedArgsMax && !limits_.authenticated)
     return fail("Protocol error: unauthenticated multibulk length");
   position_ += line.size() + kLineEndBytes;
-  if (count <= 0) return finish(position_);
-  args_left_ = count;
+  if (*count <= 0) return finish(position_);
+  args_left_ = *count;
   stage_ = Stage::length_line;
   return ParseStatus::incomplete;
 }
@@ -218,8 +197,8 @@ ParseStatus RequestParser::take_length(std::string_view input) {
   if (status != ParseStatus::complete) return status;
   const char first = input[position_];
   if (first != '$') return fail(fmt::format("Protocol error: expected '$', got '{}'", first));
-  if (!parse_integer(line.substr(1), bulk_bytes_) || bulk_bytes_ < 0 ||
-      bulk_bytes_ > limits_.bulk_bytes_max)
+  bulk_bytes_ = object::parse_integer(line.substr(1)).value_or(-1);
+  if (bulk_bytes_ < 0 || bulk_bytes_ > limits_.bulk_bytes_max)
     return fail("Protocol error: invalid bulk length");
   if (bulk_bytes_ > kUnauthenticatedBulkBytesMax && !limits_.authenticated)
     return fail("Protocol error: unauthenticated bulk length");

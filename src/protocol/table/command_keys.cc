@@ -4,6 +4,7 @@
 
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/migrate_options.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -40,11 +41,8 @@ int64_t find_keyword(const CommandSpec& command, const KeySpec& spec, Args args)
 bool find_counted(const KeySpec& spec, Args args, int64_t begin, Span& span) {
   const int64_t at = begin + spec.key_num_index;
   if (at >= static_cast<int64_t>(args.size())) return false;
-  const std::string_view text = args[static_cast<size_t>(at)];
-  int64_t keys = -1;
-  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), keys);
-  if (problem != std::errc() || end != text.data() + text.size() || keys < 0) return false;
-  if (keys > static_cast<int64_t>(args.size())) return false;
+  const int64_t keys = runtime::number_in<int64_t>(args[static_cast<size_t>(at)]).value_or(-1);
+  if (keys < 0 || keys > static_cast<int64_t>(args.size())) return false;
   if (keys == 0) return true;
   span.step = spec.key_step;
   span.first = begin + spec.first_key;

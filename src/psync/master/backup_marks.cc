@@ -1,6 +1,7 @@
 #include "quorate/psync/master/backup_marks.h"
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::redis {
@@ -37,11 +38,8 @@ std::string backup_command_mark(std::initializer_list<std::string_view> command)
 
 std::vector<std::string_view> command_in_backup_mark(std::string_view mark) {
   if (!mark.starts_with(kBackupCommandMark)) return {};
-  std::vector<std::string_view> words;
-  object::ByteReader in(mark.substr(kBackupCommandMark.size()));
-  while (in.ok() && in.remaining() > 0) words.push_back(in.sized());
-  if (!in.ok()) words.clear();
-  return words;
+  using Words = wire::List<std::string_view>;
+  return wire::decode<Words>(mark.substr(kBackupCommandMark.size())).value_or(Words()).elements;
 }
 
 }  // namespace quorate::redis

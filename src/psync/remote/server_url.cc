@@ -8,18 +8,10 @@
 namespace quorate::redis {
 namespace {
 
-std::string_view cut(std::string_view& rest, size_t end) {
-  const std::string_view before = rest.substr(0, end);
-  rest.remove_prefix(end + 1);
-  return before;
-}
-
 // Parses "[user:]password". On entry, `credentials` has the user and password of the configuration.
 bool read_user(std::string_view text, Credentials& credentials) {
-  const bool has_colon = text.contains(':');
-  const bool names_user = has_colon || credentials.has_password();
-  const auto first =
-      runtime::percent_decoded(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
+  const bool names_user = text.contains(':') || credentials.has_password();
+  const auto first = runtime::percent_decoded(runtime::next_word(text, ':'));
   const auto second = runtime::percent_decoded(text);
   if (!first || !second) return false;
   const std::string user = names_user ? *first : std::string();
@@ -63,17 +55,13 @@ runtime::Result<ServerUrl> parse_server_url(std::string_view text, std::string_v
   url.tls = same_name(name, "rediss") || same_name(name, "valkeys");
   if (!url.tls && !same_name(name, "redis") && !same_name(name, "valkey")) return bad();
   rest.remove_prefix(scheme + 3);
-  if (const size_t at = rest.rfind('@');
-      at != rest.npos && !read_user(cut(rest, at), url.credentials)) {
-    return bad();
+  if (const size_t at = rest.rfind('@'); at != rest.npos) {
+    if (!read_user(rest.substr(0, at), url.credentials)) return bad();
+    rest.remove_prefix(at + 1);
   }
-  if (const size_t slash = rest.find('/'); slash != rest.npos) {
-    const std::string_view address = cut(rest, slash);
-    url.db = runtime::number_in<unsigned>(rest);
-    if (!rest.empty() && !url.db) return bad();
-    rest = address;
-  }
-  if (!read_address(rest, url)) return bad();
+  if (!read_address(runtime::next_word(rest, '/'), url)) return bad();
+  url.db = runtime::number_in<unsigned>(rest);
+  if (!rest.empty() && !url.db) return bad();
   return url;
 }
 

@@ -6,6 +6,7 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/runtime/crc32c.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,10 +24,7 @@ uint64_t index_number(std::string_view word) {
 // Returns the words without checking them. The caller writes the line again and compares it.
 std::array<std::string_view, 4> index_words(std::string_view line) {
   std::array<std::string_view, 4> words;
-  for (std::string_view& word : words) {
-    word = line.substr(0, line.find(' '));
-    line.remove_prefix(std::min(word.size() + 1, line.size()));
-  }
+  for (std::string_view& word : words) word = runtime::next_word(line);
   return words;
 }
 

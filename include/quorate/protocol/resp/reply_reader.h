@@ -9,6 +9,8 @@
 #include <optional>
 #include <string_view>
 
+#include "quorate/runtime/words.h"
+
 namespace quorate::redis {
 
 // A scalar reply, or the header of an aggregate.
@@ -45,16 +47,11 @@ class ReplyReader {
   uint64_t number(char type) {
     const size_t end = rest_.find("\r\n");
     if (end == std::string_view::npos || rest_[0] != type) return reject();
-    uint64_t value = 0;
-    const char* const begin = rest_.data() + 1;
-    const char* const last = rest_.data() + end;
-    const auto [at, error] = std::from_chars(begin, last, value);
-    const bool padded = *begin == '0' && last - begin > 1;
-    if (error != std::errc() || at != last || begin == last || padded || value > INT64_MAX) {
-      return reject();
-    }
+    const std::string_view digits = rest_.substr(1, end - 1);
+    const auto value = runtime::number_in(digits);
+    if (!value || (digits[0] == '0' && digits.size() > 1) || *value > INT64_MAX) return reject();
     rest_.remove_prefix(end + 2);
-    return value;
+    return *value;
   }
 
   std::string_view bulk() {

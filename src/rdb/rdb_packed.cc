@@ -98,10 +98,6 @@ std::string_view PackedReader::number(size_t bytes, Digits& digits) {
   return ok() ? text_of(signed_little_endian(value), digits) : std::string_view();
 }
 
-std::string_view PackedReader::sized(size_t length_bytes) {
-  return in_.raw(little_endian(in_.raw(length_bytes)));
-}
-
 std::string_view PackedReader::ziplist_element(Digits& digits) {
   const size_t before = in_.remaining();
   uint64_t previous = in_.byte();
@@ -109,37 +105,20 @@ std::string_view PackedReader::ziplist_element(Digits& digits) {
   if (previous != previous_bytes_) reject();
   const uint8_t first = in_.byte();
   std::string_view element;
-  switch (first >> 6) {
-    case 0:
-      element = in_.raw(first);
-      break;
-    case 1:
-      element = in_.raw((first & 0x3fu) << 8 | in_.byte());
-      break;
-    case 2:
-      element = in_.raw(big_endian(in_.raw(4)));
-      break;
-    default:
-      switch (first) {
-        case 0xc0:
-          element = number(2, digits);
-          break;
-        case 0xd0:
-          element = number(4, digits);
-          break;
-        case 0xe0:
-          element = number(8, digits);
-          break;
-        case 0xf0:
-          element = number(3, digits);
-          break;
-        case 0xfe:
-          element = number(1, digits);
-          break;
-        default:
-          if (first < 0xf1 || first > 0xfd) reject();
-          element = text_of((first & 0xf) - 1, digits);
-      }
+  if (first < 0x40) {
+    element = in_.raw(first);
+  } else if (first < 0x80) {
+    element = in_.raw((first & 0x3fu) << 8 | in_.byte());
+  } else if (first < 0xc0) {
+    element = in_.raw(big_endian(in_.raw(4)));
+  } else if ((first & 0xf) == 0) {
+    constexpr size_t kIntegerBytes[] = {2, 4, 8, 3};  // for 0xc0, 0xd0, 0xe0 and 0xf0
+    element = number(kIntegerBytes[(first >> 4) - 0xc], digits);
+  } else if (first == 0xfe) {
+    element = number(1, digits);
+  } else {
+    if (first < 0xf1 || first > 0xfd) reject();
+    element = text_of((first & 0xf) - 1, digits);
   }
   previous_bytes_ = before - in_.remaining();
   return ok() ? element : std::string_view();
@@ -158,26 +137,13 @@ std::string_view PackedReader::listpack_element(Digits& digits) {
     element = text_of(value < 4096 ? value : value - 8192, digits);
   } else if (first < 0xf0) {
     element = in_.raw((first & 0xfu) << 8 | in_.byte());
+  } else if (first == 0xf0) {
+    element = in_.raw(little_endian(in_.raw(4)));
+  } else if (first <= 0xf4) {
+    constexpr size_t kIntegerBytes[] = {2, 3, 4, 8};
+    element = number(kIntegerBytes[first - 0xf1], digits);
   } else {
-    switch (first) {
-      case 0xf0:
-        element = sized(4);
-        break;
-      case 0xf1:
-        element = number(2, digits);
-        break;
-      case 0xf2:
-        element = number(3, digits);
-        break;
-      case 0xf3:
-        element = number(4, digits);
-        break;
-      case 0xf4:
-        element = number(8, digits);
-        break;
-      default:
-        reject();
-    }
+    reject();
   }
   std::array<char, 5> bytes{};
   const std::string_view expected = backward_size(before - in_.remaining(), bytes);

@@ -39,7 +39,6 @@ class PackedReader {
   std::string_view listpack_element(Digits& digits);
   std::string_view zipmap_element();
   std::string_view number(size_t bytes, Digits& digits);
-  std::string_view sized(size_t length_bytes);
 
   PackedForm form_;
   object::ByteReader in_{std::string_view()};  // the elements

@@ -42,15 +42,12 @@ class LinkSlots {
       sending_.remove(slot);
     }
     if (was_behind == (state != State::elsewhere && state != State::in_sync)) return;
-    if (was_behind) {
-      behind_.remove(slot);
-    } else {
-      behind_.add(slot);
-    }
     if (behind_count_ == 0) behind_since_us_ = clock_.monotonic_us();
     if (was_behind) {
+      behind_.remove(slot);
       --behind_count_;
     } else {
+      behind_.add(slot);
       ++behind_count_;
     }
   }

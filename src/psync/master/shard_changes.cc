@@ -118,7 +118,8 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   } else {
     const auto at = change.elements.lower_bound(element);
     if (at != change.elements.end() && at->first == element) return;
-    change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
+    const bool is_present = ordered && env_.scheduler().keys().element(ref, element).has_value();
+    change.elements.emplace_hint(at, element, is_present);
   }
   type_ops_in(env_, ref.type())
       .replica.before_change(change, env_.scheduler().keys(), ref, element);
@@ -132,12 +133,6 @@ ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
     schedule_send();
   }
   return at->second;
-}
-
-bool ShardChanges::has_element(const object::Key& key, Entry& entry,
-                               std::string_view element) const {
-  const coordinator::KeyRef ref{key, &entry, true};
-  return env_.scheduler().keys().element(ref, element).has_value();
 }
 
 void ShardChanges::note_details(const object::Key& key) {
@@ -330,8 +325,7 @@ bool ShardChanges::holds_back(const object::Key& key, const std::string& id, Cha
   } else {
     incomplete_.erase(id);
     const bool is_transferred = postponed_.contains(id) || (transfer_ && transfer_->id == id);
-    const bool has_pending_keys = transfer_ || !postponed_.empty() || !incomplete_.empty();
-    if (!change.was_large || is_transferred || !has_pending_keys ||
+    if (!change.was_large || is_transferred || !has_large_key() ||
         storage::is_visible(env_.store().find(key))) {
       return false;
     }

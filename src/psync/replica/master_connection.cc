@@ -28,8 +28,6 @@ MasterConnection::MasterConnection(const MasterLink::Parts& parts,
   connect_after(0);
 }
 
-MasterConnection::~MasterConnection() = default;
-
 runtime::Loop& MasterConnection::loop() const { return parts_.env.loop(); }
 
 void MasterConnection::attach(SourceStreams& streams, SourceStreams::Master& master) {

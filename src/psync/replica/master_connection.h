@@ -51,7 +51,6 @@ class MasterConnection final : private ServerConnection::Owner, private MasterPr
   // REQUIRES: `parts`, `settings` and `owner` outlive this object.
   MasterConnection(const MasterLink::Parts& parts, const MasterLinkSettings& settings, Owner& owner,
                    MasterAddress address, std::string file);
-  ~MasterConnection() override;
 
   const MasterAddress& address() const { return address_; }
   const std::string& file() const { return file_; }

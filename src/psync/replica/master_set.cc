@@ -59,8 +59,6 @@ MasterSet::MasterSet(const MasterLink::Parts& parts, const MasterLinkSettings& s
   }
 }
 
-MasterSet::~MasterSet() = default;
-
 void MasterSet::close() {
   closed_ = true;
   for (const Link& link : links_) link.connection->close();

@@ -61,7 +61,6 @@ class MasterSet final : private MasterConnection::Owner {
   // REQUIRES: `parts` and `settings` outlive this object.
   MasterSet(const MasterLink::Parts& parts, const MasterLinkSettings& settings, Start start,
             Handler handler);
-  ~MasterSet() override;
 
   // Null during a full resynchronisation, until begin_streams().
   SourceStreams* streams() const { return streams_.get(); }

@@ -112,7 +112,6 @@ class ShardChanges {
 
   void note(const object::Key& key, std::string_view element);
   Change& change_of(const object::Key& key);
-  bool has_element(const object::Key& key, storage::Entry& entry, std::string_view element) const;
   bool has_large_key() const { return transfer_ || !postponed_.empty() || !incomplete_.empty(); }
   bool has_sent_whole_state() const;
   void schedule_send();

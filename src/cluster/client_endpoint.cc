@@ -9,28 +9,20 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr const char* kTlsPortPrefix = "tls-port ";
-constexpr const char* kHostnamePrefix = "hostname ";
-
-std::string value_of_node(const MemberList& members, const char* prefix,
-                          const object::NodeId& node) {
-  const Setting* const setting = members.setting(prefix + object::node_id_text(node));
-  return setting == nullptr ? std::string() : setting->value;
+std::string tls_port_name(const object::NodeId& node) {
+  return "tls-port " + object::node_id_text(node);
 }
 
-Setting setting_of_node(const MemberList& members, const char* prefix, const object::NodeId& node,
-                        std::string value) {
-  std::string name = prefix + object::node_id_text(node);
-  const Setting* const before = members.setting(name);
-  return {std::move(name), before == nullptr ? 1 : before->version + 1, node, std::move(value)};
+std::string hostname_name(const object::NodeId& node) {
+  return "hostname " + object::node_id_text(node);
 }
 
 }  // namespace
 
 ClientEndpoint client_endpoint_of(const MemberList& members, const object::NodeId& node) {
-  ClientEndpoint endpoint{.hostname = value_of_node(members, kHostnamePrefix, node)};
+  ClientEndpoint endpoint{.hostname = std::string(members.value_of(hostname_name(node)))};
   if (!is_host_name(endpoint.hostname)) endpoint.hostname.clear();
-  const std::string text = value_of_node(members, kTlsPortPrefix, node);
+  const std::string_view text = members.value_of(tls_port_name(node));
   endpoint.tls_port = runtime::number_in<uint16_t>(text).value_or(0);
   return endpoint;
 }
@@ -41,10 +33,10 @@ std::vector<Setting> client_endpoint_settings(const MemberList& members, const o
   std::vector<Setting> settings;
   if (known.tls_port != endpoint.tls_port) {
     settings.push_back(
-        setting_of_node(members, kTlsPortPrefix, node, std::to_string(endpoint.tls_port)));
+        next_setting(members, tls_port_name(node), std::to_string(endpoint.tls_port), node));
   }
   if (known.hostname != endpoint.hostname) {
-    settings.push_back(setting_of_node(members, kHostnamePrefix, node, endpoint.hostname));
+    settings.push_back(next_setting(members, hostname_name(node), endpoint.hostname, node));
   }
   return settings;
 }

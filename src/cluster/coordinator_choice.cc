@@ -25,8 +25,7 @@ std::string probation_name(const object::NodeId& node) {
 
 Coordinators coordinators_of(const MemberList& members) {
   const Setting spread = configured_coordinators(Coordinators::spread, {});
-  const Setting* const setting = members.setting(spread.name);
-  const bool is_spread = setting != nullptr && setting->value == spread.value;
+  const bool is_spread = members.value_of(spread.name) == spread.value;
   return is_spread ? Coordinators::spread : Coordinators::single;
 }
 
@@ -41,9 +40,7 @@ Setting configured_coordinators(Coordinators value, const object::NodeId& writer
 }
 
 object::NodeId incumbent_of(const MemberList& members) {
-  const Setting* const setting = members.setting(kIncumbentSetting);
-  if (setting == nullptr) return {};
-  return object::parse_node_id(setting->value).value_or(object::NodeId());
+  return object::parse_node_id(members.value_of(kIncumbentSetting)).value_or(object::NodeId());
 }
 
 // Each round has two versions: one for its winner, and one for a handover.
@@ -55,15 +52,12 @@ Setting incumbent_setting(const MemberList& members, const object::NodeId& incum
 }
 
 bool is_on_probation(const MemberList& members, const object::NodeId& node) {
-  const Setting* const setting = members.setting(probation_name(node));
-  return setting != nullptr && setting->value == "yes";
+  return members.value_of(probation_name(node)) == "yes";
 }
 
 Setting probation_setting(const MemberList& members, const object::NodeId& node, bool is_on,
                           const object::NodeId& writer) {
-  const Setting* const before = members.setting(probation_name(node));
-  const uint64_t version = before == nullptr ? 1 : before->version + 1;
-  return {probation_name(node), version, writer, is_on ? "yes" : "no"};
+  return next_setting(members, probation_name(node), is_on ? "yes" : "no", writer);
 }
 
 // A later release may append fields to the value.

@@ -14,9 +14,7 @@ constexpr uint8_t kMapFormat = 1;
 }  // namespace
 
 DatabaseMap DatabaseMap::of(const MemberList& members) {
-  const Setting* const setting = members.setting(kDatabasesSetting);
-  if (setting == nullptr) return {};
-  object::ByteReader in(setting->value);
+  object::ByteReader in(members.value_of(kDatabasesSetting));
   if (in.byte() != kMapFormat) return {};
   DatabaseMap map;
   while (in.remaining() > 0) map.stored_.push_back(static_cast<uint16_t>(in.varint()));
@@ -38,9 +36,7 @@ void DatabaseMap::swap(uint16_t one, uint16_t other) {
 }
 
 Setting DatabaseMap::setting(const MemberList& members) const {
-  const Setting* const before = members.setting(kDatabasesSetting);
-  Setting setting{
-      std::string(kDatabasesSetting), before == nullptr ? 1 : before->version + 1, {}, {}};
+  Setting setting = next_setting(members, kDatabasesSetting, {});
   object::ByteWriter out(setting.value);
   out.byte(kMapFormat);
   for (const uint16_t stored : stored_) out.varint(stored);

@@ -12,17 +12,10 @@ constexpr std::string_view kLinkSetting = "replicaof-link";
 constexpr std::string_view kWrittenSetting = "replicaof-written";
 
 bool is_flag_set(const MemberList& members, std::string_view name, uint64_t order) {
-  const Setting* const flag = members.setting(name);
-  return flag != nullptr && flag->value == std::to_string(order);
+  return members.value_of(name) == std::to_string(order);
 }
 
 }  // namespace
-
-Setting next_setting(const MemberList& members, std::string_view name, std::string value) {
-  const Setting* const before = members.setting(name);
-  const uint64_t version = before == nullptr ? 1 : before->version + 1;
-  return {std::string(name), version, {}, std::move(value)};
-}
 
 std::optional<ReplicatedMaster> ReplicatedMaster::of(const MemberList& members) {
   const Setting* const setting = members.setting(kReplicaOfSetting);

@@ -45,8 +45,7 @@ Setting LoadState::none(const MemberList& members, const object::NodeId& writer)
 bool LoadState::acknowledged_by(const MemberList& members, const object::NodeId& node) {
   const Setting* const load = members.setting(kLoadSetting);
   if (load == nullptr) return true;
-  const Setting* const seen = members.setting(acknowledgement_name(node));
-  return seen != nullptr && seen->value == std::to_string(load->version);
+  return members.value_of(acknowledgement_name(node)) == std::to_string(load->version);
 }
 
 std::vector<Setting> LoadState::acknowledgement(const MemberList& members,

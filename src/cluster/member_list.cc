@@ -68,6 +68,16 @@ const Setting* MemberList::setting(std::string_view name) const {
   return at == settings_.end() ? nullptr : &at->second;
 }
 
+bool MemberList::belongs(const object::NodeId& id) const {
+  const Member* const member = find(id);
+  return member != nullptr && member->belongs();
+}
+
+std::string_view MemberList::value_of(std::string_view name) const {
+  const Setting* const found = setting(name);
+  return found == nullptr ? std::string_view() : found->value;
+}
+
 std::vector<RingMember> MemberList::on_ring() const {
   std::vector<RingMember> members;
   for (const auto& [id, member] : members_) {
@@ -105,6 +115,13 @@ runtime::Result<MemberList> MemberList::decode(std::string_view bytes) {
   }
   if (!in.finished()) return runtime::fail("the member list is malformed");
   return list;
+}
+
+Setting next_setting(const MemberList& members, std::string_view name, std::string value,
+                     const object::NodeId& writer) {
+  const Setting* const before = members.setting(name);
+  const uint64_t version = before == nullptr ? 1 : before->version + 1;
+  return {std::string(name), version, writer, std::move(value)};
 }
 
 runtime::Result<std::optional<MemberList>> load_members(runtime::FileSystem& files,

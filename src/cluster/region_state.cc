@@ -119,8 +119,7 @@ RegionState RegionState::decode(object::ByteReader& in) {
 
 Setting refusal_setting(const MemberList& members, std::string_view region, bool is_refused) {
   const std::string name = std::string(kRefusalPrefix).append(region);
-  const Setting* const before = members.setting(name);
-  return {name, before == nullptr ? 1 : before->version + 1, {}, is_refused ? "yes" : ""};
+  return next_setting(members, name, is_refused ? "yes" : "");
 }
 
 void copy_region_state(const MemberList& from, MemberList& to) {

@@ -91,8 +91,7 @@ std::vector<cluster::Setting> ConfiguredDirectives::record(
     const cluster::MemberList& members) const {
   std::string lines = started_line_;
   if (rewritten_line_ != started_line_) lines += "\n" + rewritten_line_;
-  const cluster::Setting* const known = members.setting(record_name_);
-  if (known != nullptr && known->value == lines) return {};
+  if (members.value_of(record_name_) == lines) return {};
   return {cluster::next_setting(members, record_name_, std::move(lines))};
 }
 

@@ -167,10 +167,7 @@ class ClusterControlImpl final : public ClusterControl,
     links_.set_proof(proof());
   }
   const Member& own() const { return *members().find(settings_.node); }
-  bool belongs(const NodeId& node) const {
-    const Member* const member = members().find(node);
-    return member != nullptr && member->belongs();
-  }
+  bool belongs(const NodeId& node) const { return members().belongs(node); }
   // A third member's rumors can bring a node's record before the cluster key under which it has
   // data.
   bool has_met(const NodeId& node) {

@@ -49,11 +49,6 @@ bool awaits_upgrade(const MemberList& list) {
 
 }  // namespace
 
-bool Introductions::belongs(const NodeId& node) const {
-  const Member* const member = members().find(node);
-  return member != nullptr && member->belongs();
-}
-
 std::optional<cluster::NodeAddress> Introductions::address_of(const NodeId& stranger) const {
   if (stranger_.first != stranger) return std::nullopt;
   return stranger_.second;
@@ -76,7 +71,8 @@ void Introductions::introduce(const NodeId& node) {
 // A member whose handshake was interrupted may not have this node in its list, and then ignores its
 // probes. So the two meet again.
 void Introductions::on_connected(const NodeId& node) {
-  const bool is_silent = belongs(node) && parts_.gossip().liveness(node) >= Liveness::suspected;
+  const bool is_silent =
+      members().belongs(node) && parts_.gossip().liveness(node) >= Liveness::suspected;
   if (is_silent && !mutual_.contains(node)) introduce(node);
 }
 
@@ -141,7 +137,7 @@ void Introductions::receive(const NodeId& from, uint8_t type, std::string_view b
     parts_.give_up_slots();
     parts_.gossip().start();
     parts_.gossip().receive(from, body);
-    if (belongs(from)) introduce(from);
+    if (members().belongs(from)) introduce(from);
   }
 }
 

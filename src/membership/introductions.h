@@ -60,7 +60,6 @@ class Introductions {
 
  private:
   const cluster::MemberList& members() const { return parts_.gossip().members(); }
-  bool belongs(const object::NodeId& node) const;
   bool is_of_same_cluster(const object::NodeId& stranger, const cluster::MemberList& theirs) const;
   void refuse(const cluster::Member& stranger, const std::string& reason);
 

@@ -46,16 +46,9 @@ void MemberFile::save(cluster::MemberList members, Saved done) {
             });
 }
 
-std::string_view MemberFile::value_of(std::string_view name) const {
-  const cluster::Setting* const setting = saved_->setting(name);
-  return setting == nullptr ? std::string_view() : setting->value;
-}
-
 void MemberFile::save_value(std::string_view name, std::string value, Saved done) {
-  const cluster::Setting* const before = saved_->setting(name);
   cluster::MemberList list = *saved_;
-  list.merge(cluster::Setting{
-      std::string(name), before == nullptr ? 1 : before->version + 1, {}, std::move(value)});
+  list.merge(cluster::next_setting(list, name, std::move(value)));
   save(std::move(list), std::move(done));
 }
 

@@ -51,7 +51,7 @@ class MemberFile {
   void save(cluster::MemberList members, Saved done);
 
   // These two are for a file that has only settings of this node. A missing one is empty.
-  std::string_view value_of(std::string_view name) const;
+  std::string_view value_of(std::string_view name) const { return saved_->value_of(name); }
   void save_value(std::string_view name, std::string value, Saved done);
 
  private:

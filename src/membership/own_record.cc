@@ -127,9 +127,7 @@ bool has_fixed_key(const MemberList& members) {
 
 std::optional<uint64_t> cluster_key_of(const MemberList& members) {
   if (const auto chosen = cluster::Configuration::chosen(members)) return chosen->cluster_key;
-  const cluster::Setting* const setting = members.setting(kClusterKeySetting);
-  if (setting == nullptr) return std::nullopt;
-  return runtime::number_in(setting->value, kKeyBase);
+  return runtime::number_in(members.value_of(kClusterKeySetting), kKeyBase);
 }
 
 Member configured_record(const ClusterControlSettings& settings, const MemberList& members) {
@@ -197,9 +195,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
 
 MemberList list_at_start(const ClusterControlSettings& settings, std::optional<MemberList> file) {
   if (!file) return list_alone(settings, nullptr);
-  const Member* const before = file->find(settings.node);
-  const bool belongs = before != nullptr && before->belongs();
-  if (!belongs) return list_alone(settings, &*file);
+  if (!file->belongs(settings.node)) return list_alone(settings, &*file);
   if (file->size() == 1) {
     MemberList list = list_alone(settings, &*file);
     // Keep the tombstones, so that removed members learn of their removal if they come back.

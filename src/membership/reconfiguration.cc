@@ -78,9 +78,7 @@ void Reconfiguration::reset() {
 }
 
 bool Reconfiguration::responds(const NodeId& node) const {
-  const Member* const member = members().find(node);
-  return member != nullptr && member->belongs() &&
-         parts_.gossip().liveness(node) <= cluster::Liveness::impaired;
+  return members().belongs(node) && parts_.gossip().liveness(node) <= cluster::Liveness::impaired;
 }
 
 std::vector<const Member*> Reconfiguration::responding_members() const {

@@ -28,10 +28,10 @@ std::string mark_value(SeedMark mark, uint64_t cluster_key) {
 }
 
 SeedMark mark_of(const SeedConflict::Situation& now, const std::string& seed) {
-  const cluster::Setting* const setting = now.members.setting(mark_name(seed));
-  if (setting == nullptr) return SeedMark::none;
+  const std::string_view value = now.members.value_of(mark_name(seed));
+  if (value.empty()) return SeedMark::none;
   for (const SeedMark mark : {SeedMark::formed_without, SeedMark::conflict, SeedMark::met}) {
-    if (setting->value == mark_value(mark, now.cluster_key)) return mark;
+    if (value == mark_value(mark, now.cluster_key)) return mark;
   }
   return SeedMark::none;
 }
@@ -56,9 +56,8 @@ std::vector<cluster::Setting> SeedConflict::new_marks(const Situation& now) {
     if (next == SeedMark::formed_without) {
       spdlog::warn("Seed {} has not joined: a new cluster begins without it", seed);
     }
-    const cluster::Setting* const before = now.members.setting(mark_name(seed));
-    marks.push_back({mark_name(seed), before == nullptr ? 1 : before->version + 1, now.self,
-                     mark_value(next, now.cluster_key)});
+    marks.push_back(cluster::next_setting(now.members, mark_name(seed),
+                                          mark_value(next, now.cluster_key), now.self));
   }
   return marks;
 }

@@ -34,11 +34,6 @@ bool is_new_content(const cluster::MemberList& members, std::string_view kind,
          members.setting(applied_record(kind, content).name) == nullptr;
 }
 
-std::string setting_text(const cluster::MemberList& members, std::string_view name) {
-  const cluster::Setting* const setting = members.setting(name);
-  return setting == nullptr ? std::string() : setting->value;
-}
-
 bool has_default_password(const cluster::SharedTexts& stored) {
   const auto user = stored.find(redis::kDefaultUser);
   return user != stored.end() && !user->second.contains(" nopass");
@@ -93,7 +88,7 @@ std::vector<cluster::Setting> ConfiguredUsers::records(const cluster::MemberList
   // The next start may find either the saved values or, as in a container, the original ones.
   std::string record = kept_record_;
   if (const std::string saved = saved_digests(); saved != digests_at_start_) record += " " + saved;
-  if (record != setting_text(members, record_name_))
+  if (record != members.value_of(record_name_))
     settings.push_back(cluster::next_setting(members, record_name_, std::move(record)));
   return settings;
 }
@@ -102,7 +97,7 @@ std::vector<cluster::Setting> ConfiguredUsers::reconcile(const cluster::MemberLi
                                                          std::string_view requirepass,
                                                          bool may_override) {
   const cluster::SharedTexts stored = shared_texts_of(members, cluster::TextKind::user);
-  const std::string record = setting_text(members, record_name_);
+  const std::string_view record = members.value_of(record_name_);
   const auto takes_effect = [&](std::string_view kind, std::string_view content,
                                 const std::string& digest) {
     const bool has_changed = !record.empty() && !record.contains(digest);

@@ -44,7 +44,4 @@ Promotion promotion_of(const MemberList& members);
 // The setting that turns Promotion::unwritten into Promotion::written. Empty in the other states.
 std::vector<Setting> written_setting(const MemberList& members);
 
-// Returns a setting with this name and value that supersedes the one in `members`.
-Setting next_setting(const MemberList& members, std::string_view name, std::string value);
-
 }  // namespace quorate::cluster

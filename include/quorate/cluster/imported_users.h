@@ -8,7 +8,6 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/member_list.h"
 
 namespace quorate::cluster {
@@ -21,8 +20,7 @@ inline std::string import_mark_name(std::string_view user) {
 }
 
 inline bool is_imported_user(const MemberList& members, std::string_view user) {
-  const Setting* const mark = members.setting(import_mark_name(user));
-  return mark != nullptr && !mark->value.empty();
+  return !members.value_of(import_mark_name(user)).empty();
 }
 
 // Returns the setting that sets or removes the mark.

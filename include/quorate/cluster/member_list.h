@@ -39,6 +39,10 @@ class MemberList {
   // Returns null for an unknown node. Members that have left are found, too.
   const Member* find(const object::NodeId& id) const;
   const Setting* setting(std::string_view name) const;
+  // Whether the node is known, and has not left.
+  bool belongs(const object::NodeId& id) const;
+  // The value of a missing setting is empty.
+  std::string_view value_of(std::string_view name) const;
   const Members& members() const { return members_; }
   const Settings& settings() const { return settings_; }
   // The number of members that have not left.
@@ -59,6 +63,10 @@ class MemberList {
   size_t size_ = 0;
   uint64_t digest_ = 0;  // the sum of the records' hashes, so that it can be updated incrementally
 };
+
+// Returns a setting with this name and value that supersedes the one in `members`.
+Setting next_setting(const MemberList& members, std::string_view name, std::string value,
+                     const object::NodeId& writer = {});
 
 // Returns nullopt if the file does not exist.
 runtime::Result<std::optional<MemberList>> load_members(runtime::FileSystem& files,

@@ -8,6 +8,7 @@
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 namespace {
@@ -38,9 +39,7 @@ bool is_rule_character(char c) {
 std::string_view name_of_rule(std::string_view rule) { return rule.substr(0, rule.find('=')); }
 
 ColocationRules read_rules(object::ByteReader& in) {
-  std::vector<std::string> words;
-  for (uint64_t left = in.count(1); left > 0; --left) words.emplace_back(in.sized());
-  auto rules = ColocationRules().with(words);
+  auto rules = ColocationRules().with(wire::read<std::vector<std::string>>(in));
   if (!rules) in.reject();
   return std::move(rules).value_or(ColocationRules());
 }
@@ -133,13 +132,7 @@ Setting Colocation::setting() const {
 
 std::string Colocation::encode() const {
   std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(change);
-  out.byte(std::to_underlying(stage));
-  for (const ColocationRules* const each : {&rules, &next_rules}) {
-    out.varint(each->all().size());
-    for (const std::string& rule : each->all()) out.sized(rule);
-  }
+  wire::Writer{bytes}(change, stage, rules.all(), next_rules.all());
   return bytes;
 }
 

@@ -61,51 +61,6 @@ Configuration implied_by(const MemberList& members) {
   return implied;
 }
 
-void write_quorum(object::ByteWriter& out, const Quorum& quorum) {
-  for (const auto& [name, field] : kQuorumFields) out.varint(quorum.*field);
-}
-
-Quorum read_quorum(object::ByteReader& in) {
-  Quorum quorum;
-  for (const auto& [name, field] : kQuorumFields) {
-    const uint64_t value = in.varint();
-    quorum.*field = static_cast<unsigned>(value);
-    if (!is_copy_count(value) || value > quorum.replicas) in.reject();
-  }
-  return quorum;
-}
-
-void write_member(object::ByteWriter& out, const RingMember& member) {
-  const Member record{.id = member.id,
-                      .status = MemberStatus::normal,
-                      .address = {},
-                      .weight = member.weight,
-                      .zone = member.zone,
-                      .host = member.host,
-                      .tokens = member.tokens};
-  out.raw(wire::encode(record));
-}
-
-void write_placement(object::ByteWriter& out, const Placement& placement) {
-  write_quorum(out, placement.quorum);
-  out.byte(std::to_underlying(placement.coordinators));
-  out.varint(placement.members.size());
-  for (const RingMember& member : placement.members) write_member(out, member);
-}
-
-Placement read_placement(object::ByteReader& in) {
-  Placement placement{{}, read_quorum(in), Coordinators{in.byte()}};
-  if (placement.coordinators > Coordinators::single) in.reject();
-  std::vector<RingMember>& members = placement.members;
-  for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
-    members.push_back(wire::read<Member>(in).on_ring());
-    if (members.back().tokens.empty()) in.reject();
-  }
-  const auto disorder = std::ranges::adjacent_find(members, std::greater_equal(), &RingMember::id);
-  if (members.size() > Ring::kMembersMax || disorder != members.end()) in.reject();
-  return placement;
-}
-
 }  // namespace
 
 std::vector<Setting> quorum_settings(const Quorum& quorum, const NodeId& writer) {
@@ -130,14 +85,24 @@ void Placement::put(RingMember member) {
   members.insert(at, std::move(member));
 }
 
+std::vector<Member> Placement::records() const {
+  std::vector<Member> all;
+  all.reserve(members.size());
+  for (const RingMember& member : members) {
+    all.push_back({.id = member.id,
+                   .status = MemberStatus::normal,
+                   .address = {},
+                   .weight = member.weight,
+                   .zone = member.zone,
+                   .host = member.host,
+                   .tokens = member.tokens});
+  }
+  return all;
+}
+
 uint64_t Placement::digest() const {
   uint64_t sum = quorum.replicas * kDigestFactor;
-  for (const RingMember& member : members) {
-    std::string bytes;
-    object::ByteWriter out(bytes);
-    write_member(out, member);
-    sum += object::key_hash(bytes, kDigestSeed);
-  }
+  for (const Member& record : records()) sum += object::key_hash(wire::encode(record), kDigestSeed);
   return sum;
 }
 
@@ -176,36 +141,12 @@ Setting Configuration::setting() const {
   return {std::string(kConfigurationSetting), version(), {}, encode()};
 }
 
-std::string Configuration::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(number);
-  out.varint(forces);
-  out.fixed64(cluster_key);
-  out.byte(std::to_underlying(stage));
-  write_placement(out, active);
-  write_placement(out, other);
-  write_quorum(out, wanted);
-  out.varint(departures.size());
-  for (const Departure& departure : departures) {
-    write_node_id(out, departure.node);
-    out.byte(std::to_underlying(departure.cause));
-    out.varint(departure.tombstone_version);
-  }
-  out.varint(generation);
-  return bytes;
-}
+std::string Configuration::encode() const { return wire::encode(*this); }
 
 // A later release may append fields.
 std::optional<Configuration> Configuration::decode(std::string_view bytes) {
   object::ByteReader in(bytes);
-  Configuration decoded{in.varint(),        in.varint(),        in.fixed64(),   Stage{in.byte()},
-                        read_placement(in), read_placement(in), read_quorum(in)};
-  for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
-    decoded.departures.push_back({read_node_id(in), Departure::Cause{in.byte()}, in.varint()});
-    if (decoded.departures.back().cause > Departure::Cause::given_up) in.reject();
-  }
-  decoded.generation = in.varint();
+  auto decoded = wire::read<Configuration>(in);
   const bool has_other = !decoded.other.members.empty();
   const bool is_valid = in.ok() && decoded.is_chosen() && decoded.number <= UINT32_MAX &&
                         decoded.forces <= INT32_MAX && decoded.stage <= Stage::handover &&

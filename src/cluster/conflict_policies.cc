@@ -10,6 +10,11 @@ namespace {
 constexpr std::string_view kConflictPolicy = "conflict-policy";
 constexpr uint8_t kRulesFormat = 1;
 
+struct StoredRules {
+  std::vector<ConflictRule> rules;
+  void fields(this auto& self, auto& io) { io(wire::tag(kRulesFormat), wire::rest(self.rules)); }
+};
+
 bool goes_before(const ConflictRule& one, const ConflictRule& other) {
   if (one.prefix.size() != other.prefix.size()) return one.prefix.size() > other.prefix.size();
   return one.prefix < other.prefix;
@@ -41,30 +46,13 @@ bool ConflictPolicies::any_sloppy() const {
 }
 
 Setting ConflictPolicies::setting(const object::NodeId& writer) const {
-  Setting setting{std::string(kConflictPolicy), 1, writer, {}};
-  object::ByteWriter out(setting.value);
-  out.byte(kRulesFormat);
-  for (const ConflictRule& rule : rules_) {
-    out.sized(rule.prefix);
-    out.byte(static_cast<uint8_t>(rule.policy));
-  }
-  return setting;
+  return {std::string(kConflictPolicy), 1, writer, wire::encode(StoredRules{rules_})};
 }
 
 ConflictPolicies ConflictPolicies::of(const MemberList& members) {
-  const Setting* const setting = members.setting(kConflictPolicy);
-  if (setting == nullptr) return {};
-  object::ByteReader in(setting->value);
-  if (in.byte() != kRulesFormat) return {};
-  std::vector<ConflictRule> rules;
-  while (in.ok() && in.remaining() > 0 && rules.size() < ConflictRule::kRulesMax) {
-    ConflictRule rule{std::string(in.sized()), ConflictPolicy::siblings};
-    const uint8_t policy = in.byte();
-    if (policy > static_cast<uint8_t>(ConflictPolicy::sloppy_lww)) return {};
-    rule.policy = static_cast<ConflictPolicy>(policy);
-    rules.push_back(std::move(rule));
-  }
-  return in.finished() ? ConflictPolicies(rules) : ConflictPolicies();
+  const auto stored = wire::decode<StoredRules>(members.value_of(kConflictPolicy));
+  if (!stored || stored->rules.size() > ConflictRule::kRulesMax) return {};
+  return ConflictPolicies(stored->rules);
 }
 
 }  // namespace quorate::cluster

@@ -7,6 +7,7 @@
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 namespace {
@@ -62,13 +63,8 @@ Setting probation_setting(const MemberList& members, const object::NodeId& node,
 
 // A later release may append fields to the value.
 std::optional<Candidacy> candidacy_of(const MemberList& members, const object::NodeId& node) {
-  const Setting* const setting = members.setting(candidacy_name(node));
-  if (setting == nullptr) return std::nullopt;
-  object::ByteReader in(setting->value);
-  Candidacy candidacy;
-  candidacy.priority = static_cast<uint32_t>(in.varint());
-  candidacy.memory_bytes_max = in.varint();
-  candidacy.disk_bytes_max = in.varint();
+  object::ByteReader in(members.value_of(candidacy_name(node)));
+  const auto candidacy = wire::read<Candidacy>(in);
   if (!in.ok()) return std::nullopt;
   return candidacy;
 }
@@ -76,13 +72,7 @@ std::optional<Candidacy> candidacy_of(const MemberList& members, const object::N
 std::vector<Setting> candidacy_settings(const MemberList& members, const object::NodeId& node,
                                         const Candidacy& candidacy) {
   if (candidacy_of(members, node) == candidacy) return {};
-  const Setting* const before = members.setting(candidacy_name(node));
-  Setting setting{candidacy_name(node), before == nullptr ? 1 : before->version + 1, node, {}};
-  object::ByteWriter out(setting.value);
-  out.varint(candidacy.priority);
-  out.varint(candidacy.memory_bytes_max);
-  out.varint(candidacy.disk_bytes_max);
-  return {std::move(setting)};
+  return {next_setting(members, candidacy_name(node), wire::encode(candidacy), node)};
 }
 
 }  // namespace quorate::cluster

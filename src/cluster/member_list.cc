@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <ranges>
 #include <tuple>
 
 #include "quorate/object/key.h"
@@ -12,7 +13,6 @@ namespace {
 constexpr std::string_view kMagic = "quorate-members";
 constexpr uint8_t kMembersFormat = 1;
 constexpr size_t kChecksumBytes = 8;
-constexpr size_t kMembersRecordBytesMin = 20;
 
 template <class Record>
 uint64_t hash_of(const Record& record) {
@@ -90,12 +90,7 @@ std::vector<RingMember> MemberList::on_ring() const {
 
 std::string MemberList::encode() const {
   std::string bytes;
-  object::ByteWriter out(bytes);
-  out.byte(kMembersFormat);
-  out.varint(members_.size());
-  for (const auto& [id, member] : members_) wire::append(bytes, member);
-  out.varint(settings_.size());
-  for (const auto& [name, setting] : settings_) wire::append(bytes, setting);
+  wire::Writer{bytes}(kMembersFormat, std::views::values(members_), std::views::values(settings_));
   return bytes;
 }
 
@@ -104,16 +99,13 @@ runtime::Result<MemberList> MemberList::decode(std::string_view bytes) {
   if (const uint8_t format = in.byte(); format > kMembersFormat) {
     return runtime::fail("the member list's format is newer than this release reads");
   }
-  MemberList list;
-  for (uint64_t left = in.count(kMembersRecordBytesMin); left > 0 && in.ok(); --left) {
-    const Member member = wire::read<Member>(in);
-    if (in.ok()) list.merge(member);
-  }
-  for (uint64_t left = in.count(kMembersRecordBytesMin); left > 0 && in.ok(); --left) {
-    const Setting setting = wire::read<Setting>(in);
-    if (in.ok()) list.merge(setting);
-  }
+  std::vector<Member> members;
+  std::vector<Setting> settings;
+  wire::Reader{in}(members, settings);
   if (!in.finished()) return runtime::fail("the member list is malformed");
+  MemberList list;
+  for (const Member& member : members) list.merge(member);
+  for (const Setting& setting : settings) list.merge(setting);
   return list;
 }
 

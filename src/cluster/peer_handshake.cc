@@ -48,12 +48,6 @@ std::string_view view_of(const auto& bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-uint16_t read_u16(object::ByteReader& in) {
-  const uint64_t value = in.varint();
-  if (value > UINT16_MAX) in.reject();
-  return static_cast<uint16_t>(value);
-}
-
 size_t body_bytes_of(std::string_view packet) {
   return static_cast<uint8_t>(packet[1]) | static_cast<size_t>(static_cast<uint8_t>(packet[2]))
                                                << 8;
@@ -199,8 +193,7 @@ void PeerHandshake::handle_hello(std::string_view body) {
   // Check the versions first, because an unknown version may encode the other fields differently.
   object::ByteReader in(body);
   PeerHello versions;
-  versions.version_min = read_u16(in);
-  versions.version_max = read_u16(in);
+  wire::Reader{in}(versions.version_min, versions.version_max);
   const auto version = common_version(own_, versions);
   if (in.ok() && versions.version_min <= versions.version_max && !version) {
     return refuse(Objection::version,

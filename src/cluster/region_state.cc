@@ -23,19 +23,8 @@ RegionRecord unpacked_record(uint64_t number) {
   return {number >> kRegionIncarnationShift, (number & kForgottenBit) != 0, number % kForgottenBit};
 }
 
-void write_region_identity(object::ByteWriter& out, const RegionIdentity& identity) {
-  out.byte(std::to_underlying(identity.stage));
-  out.sized(identity.name);
-  out.fixed64(identity.data_set);
-  out.varint(identity.incarnation);
-}
-
 RegionIdentity read_region_identity(object::ByteReader& in) {
-  RegionIdentity identity{RegionIdentity::Stage{in.byte()}, std::string(in.sized()), in.fixed64(),
-                          in.varint()};
-  if (identity.stage > RegionIdentity::Stage::complete || !is_region_name(identity.name)) {
-    in.reject();
-  }
+  const auto identity = wire::read<RegionIdentity>(in);
   return in.ok() ? identity : RegionIdentity();
 }
 
@@ -53,10 +42,7 @@ Setting RegionIdentity::setting(const MemberList& members) const {
   const Setting* const before = members.setting(kRegionSetting);
   const uint64_t version = std::max(before == nullptr ? 0 : before->version + 1,
                                     std::to_underlying(stage) * kVersionsPerStage);
-  Setting setting{std::string(kRegionSetting), version, {}, {}};
-  object::ByteWriter out(setting.value);
-  write_region_identity(out, *this);
-  return setting;
+  return {std::string(kRegionSetting), version, {}, wire::encode(*this)};
 }
 
 Setting RegionRecord::setting(std::string_view region) const {
@@ -98,7 +84,7 @@ bool RegionState::is_linked() const {
 }
 
 void RegionState::encode(object::ByteWriter& out) const {
-  write_region_identity(out, identity);
+  out.raw(wire::encode(identity));
   out.varint(others.size());
   for (const auto& [name, record] : others) {
     out.sized(name);

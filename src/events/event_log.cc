@@ -7,10 +7,15 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/crc32c.h"
 
 namespace quorate::server {
 namespace {
+
+void event_fields(auto& event, auto io) {
+  io(event.time_ms, event.kind, event.severity, event.outage_ms, event.node, event.text);
+}
 
 uint64_t hash_of_event(const runtime::Event& event) {
   return object::key_hash(encode_events({&event, 1}), 0);
@@ -22,15 +27,8 @@ std::string encode_events(std::span<const runtime::Event> events) {
   std::string bytes;
   for (const runtime::Event& event : events) {
     std::string record;
-    object::ByteWriter out(record);
-    out.varint(event.time_ms);
-    out.byte(std::to_underlying(event.kind));
-    out.byte(std::to_underlying(event.severity));
-    out.varint(event.outage_ms);
-    out.sized(event.node);
-    out.sized(event.text);
-    object::ByteWriter(bytes).sized(record);
-    object::ByteWriter(bytes).varint(runtime::crc32c(record));
+    event_fields(event, wire::Writer(record));
+    wire::Writer{bytes}(record, runtime::crc32c(record));
   }
   return bytes;
 }
@@ -42,12 +40,9 @@ std::vector<runtime::Event> decode_events(std::string_view& bytes) {
     if (all.varint() != runtime::crc32c(record) || record.empty() || !all.ok()) break;
     bytes.remove_prefix(bytes.size() - all.remaining());
     object::ByteReader in(record);
-    runtime::Event event{in.varint()};
-    event.kind = runtime::EventKind{in.byte()};
-    event.severity = std::min(runtime::Severity{in.byte()}, runtime::Severity::notice);
-    event.outage_ms = in.varint();
-    event.node = in.sized();
-    event.text = in.sized();
+    runtime::Event event;
+    event_fields(event, wire::Reader(in));
+    event.severity = std::min(event.severity, runtime::Severity::notice);
     if (in.ok() && std::to_underlying(event.kind) < runtime::kEventKinds)
       events.push_back(std::move(event));
   }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/readable_numbers.h"
 
@@ -35,9 +36,7 @@ constexpr uint64_t kWallMsMax = uint64_t{1} << 60;
 
 void ClockWatch::on_connected(const object::NodeId& member) {
   if (!std::ranges::contains(peers_, member, &Peer::id)) return;
-  std::string request;
-  object::ByteWriter(request).varint(now_us());
-  links_.send(member, kClockRequest, request);
+  links_.send(member, kClockRequest, wire::encode(now_us()));
 }
 
 bool ClockWatch::receive(const object::NodeId& from, uint8_t type, std::string_view body) {

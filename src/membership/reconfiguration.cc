@@ -228,17 +228,13 @@ void Reconfiguration::report_readiness(const cluster::ClusterView& view) {
   if (own.version != current_.version() || !to || to == self()) return;
   if (std::exchange(reported_, own) == own && now_us() < next_report_us_) return;
   next_report_us_ = now_us() + kReportEveryUs;
-  std::string report;
-  object::ByteWriter out(report);
-  out.varint(own.version);
-  out.fixed64(own.definitions);
-  parts_.links.send(*to, kStageDone, report);
+  parts_.links.send(*to, kStageDone, wire::encode(own));
 }
 
 bool Reconfiguration::receive(const NodeId& from, uint8_t type, std::string_view body) {
   if (type != kStageDone) return paxos_.receive(from, type, body);
   object::ByteReader in(body);
-  const Report report{in.varint(), in.fixed64()};
+  const auto report = wire::read<Report>(in);
   const bool is_repeated = std::exchange(ready_[from], report) == report;
   if (is_repeated && report.definitions != ready_[self()].definitions)
     parts_.gossip().exchange_with(from);

@@ -89,6 +89,7 @@ class Reconfiguration {
     uint64_t definitions = 0;  // the digest of the shared definitions that it has
 
     friend bool operator==(const Report&, const Report&) = default;
+    void fields(this auto& self, auto& io) { io(self.version, wire::fixed(self.definitions)); }
   };
 
   const object::NodeId& self() const { return parts_.settings.node; }

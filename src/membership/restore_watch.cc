@@ -4,6 +4,7 @@
 #include <string>
 
 #include "quorate/cluster/configuration.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/mutants.h"
 
@@ -70,18 +71,13 @@ void RestoreWatch::raise() {
   });
 }
 
-void RestoreWatch::send(const object::NodeId& to, uint8_t type, uint64_t watermark) {
-  std::string body;
-  object::ByteWriter(body).varint(watermark);
-  parts_.links.send(to, type, body);
-}
-
 void RestoreWatch::confirm(const object::NodeId& member) {
-  send(member, kOwnWatermark, Watermarks::of(parts_.settings.epoch, counter_));
+  parts_.links.send(member, kOwnWatermark,
+                    wire::encode(Watermarks::of(parts_.settings.epoch, counter_)));
 }
 
 void RestoreWatch::compare_with(const object::NodeId& node) {
-  send(node, kLastSeenWatermark, watermarks_->last_seen_of(node));
+  parts_.links.send(node, kLastSeenWatermark, wire::encode(watermarks_->last_seen_of(node)));
 }
 
 bool RestoreWatch::receive(const object::NodeId& from, uint8_t type, std::string_view body) {

@@ -53,7 +53,6 @@ class RestoreWatch {
 
  private:
   void change(const std::function<void(cluster::Watermarks&)>& how);
-  void send(const object::NodeId& to, uint8_t type, uint64_t watermark);
   void confirm(const object::NodeId& member);
   void raise();
 

@@ -20,6 +20,7 @@
 #include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/ring.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -34,6 +35,11 @@ struct Quorum {
 
   unsigned majority() const { return replicas / 2 + 1; }
   friend bool operator==(const Quorum&, const Quorum&) = default;
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.replicas, Ring::kReplicasMax));
+    io(wire::up_to(self.read, self.replicas), wire::up_to(self.write, self.replicas));
+    io.require(self.read != 0 && self.write != 0);
+  }
 };
 
 // Returns the settings from which the quorum of configuration 0 is read.
@@ -58,6 +64,21 @@ struct Placement {
   uint64_t digest() const;
 
   friend bool operator==(const Placement&, const Placement&) = default;
+
+  // The members are encoded and hashed as these records.
+  std::vector<Member> records() const;
+  void fields(this auto& self, auto& io) {
+    std::vector<Member> records = self.records();
+    io(self.quorum, wire::up_to(self.coordinators, Coordinators::single),
+       wire::up_to(records, Ring::kMembersMax));
+    if constexpr (wire::Reads<decltype(io)>) {
+      for (const Member& record : records) {
+        io.require(!record.tokens.empty() &&
+                   (self.members.empty() || self.members.back().id < record.id));
+        self.members.push_back(record.on_ring());
+      }
+    }
+  }
 };
 
 // A member that is to leave the cluster. Once it is on no ring, its record becomes a tombstone.
@@ -72,6 +93,9 @@ struct Departure {
   uint64_t tombstone_version = 0;
 
   friend bool operator==(const Departure&, const Departure&) = default;
+  void fields(this auto& self, auto& io) {
+    io(self.node, wire::up_to(self.cause, Cause::given_up), self.tombstone_version);
+  }
 };
 
 struct Configuration {
@@ -113,6 +137,10 @@ struct Configuration {
 
   // REQUIRES: is_chosen().
   Setting setting() const;
+  void fields(this auto& self, auto& io) {
+    io(self.number, self.forces, wire::fixed(self.cluster_key), self.stage, self.active, self.other,
+       self.wanted, self.departures, self.generation);
+  }
   std::string encode() const;
   static std::optional<Configuration> decode(std::string_view bytes);
 

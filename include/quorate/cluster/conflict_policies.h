@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "quorate/cluster/member_list.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -29,6 +30,9 @@ struct ConflictRule {
   ConflictPolicy policy = ConflictPolicy::siblings;
 
   friend bool operator==(const ConflictRule&, const ConflictRule&) = default;
+  void fields(this auto& self, auto& io) {
+    io(self.prefix, wire::up_to(self.policy, ConflictPolicy::sloppy_lww));
+  }
 };
 
 class ConflictPolicies {

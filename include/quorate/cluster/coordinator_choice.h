@@ -47,6 +47,9 @@ struct Candidacy {
   uint64_t memory_bytes_max = 0, disk_bytes_max = 0;  // 0 means no limit.
 
   friend bool operator==(const Candidacy&, const Candidacy&) = default;
+  void fields(this auto& self, auto& io) {
+    io(self.priority, self.memory_bytes_max, self.disk_bytes_max);
+  }
 };
 
 // Returns nothing if the node has announced none yet.

@@ -14,6 +14,7 @@
 
 #include "quorate/cluster/member_list.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -37,6 +38,11 @@ struct RegionIdentity {
 
   // Returns the setting that supersedes the identity in `members`.
   Setting setting(const MemberList& members) const;
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.stage, Stage::complete), self.name, wire::fixed(self.data_set),
+       self.incarnation);
+    io.require(is_region_name(self.name));
+  }
 };
 
 // What one region knows about another. Of two records the greater one wins.

@@ -21,13 +21,12 @@ constexpr std::string_view kOwnerPolicy = "owner=";
 constexpr std::array<std::string_view, 4> kConflictPolicies{"siblings", "lww", "sloppy",
                                                             "sloppy-lww"};
 
-runtime::Status set_announce_ip(Config& config, Words words) {
-  const std::string ip(words[0]);
+runtime::Result<std::string> parse_announce_ip(std::string_view word) {
+  std::string ip(word);
   if (!ip.empty() && !runtime::is_ip_address(ip)) {
     return runtime::fail("argument must be an IPv4 or IPv6 address");
   }
-  config.cluster_announce_ip = ip;
-  return {};
+  return ip;
 }
 
 runtime::Status set_seeds(Config& config, Words words) {
@@ -45,15 +44,14 @@ runtime::Status set_seeds(Config& config, Words words) {
   return {};
 }
 
-runtime::Status set_announce_hostname(Config& config, Words words) {
-  if (!cluster::is_host_name(words[0])) {
+runtime::Result<std::string_view> parse_announce_hostname(std::string_view word) {
+  if (!cluster::is_host_name(word)) {
     return runtime::fail(
         fmt::format("argument must be a host name of at most {} letters, digits, "
                     "hyphens, underscores and dots",
                     cluster::Member::kNameBytesMax));
   }
-  config.cluster_announce_hostname = std::string(words[0]);
-  return {};
+  return word;
 }
 
 Directive quorum(std::string_view name, uint32_t Config::* field, std::string_view summary) {
@@ -71,10 +69,7 @@ Directive quorum(std::string_view name, uint32_t Config::* field, std::string_vi
   return directive;
 }
 
-std::string get_seeds(const Config& config) {
-  return join(
-      std::vector<std::string_view>(config.cluster_seeds.begin(), config.cluster_seeds.end()), " ");
-}
+std::string get_seeds(const Config& config) { return join(config.cluster_seeds, " "); }
 
 runtime::Status add_conflict_rule(Config& config, std::string_view prefix, std::string_view word) {
   if (word.starts_with(kOwnerPolicy)) {
@@ -139,7 +134,7 @@ runtime::Status set_colocation_rules(Config& config, Words words) {
 }
 
 std::string get_colocation_rules(const Config& config) {
-  return fmt::to_string(fmt::join(config.colocation_rules, " "));
+  return join(config.colocation_rules, " ");
 }
 
 void add_colocation_directives(std::vector<Directive>& table) {
@@ -154,25 +149,22 @@ void add_colocation_directives(std::vector<Directive>& table) {
 // Returns a text directive with a length limit, for values that are sent to other nodes.
 Directive name(std::string_view of, std::string Config::* field, size_t bytes_max,
                std::string_view summary) {
-  Directive directive = text(of, field, 0, summary);
-  directive.set = [field, bytes_max](Config& config, Words words) -> runtime::Status {
-    if (words[0].size() > bytes_max) {
+  const auto parse = [bytes_max](std::string_view word) -> runtime::Result<std::string_view> {
+    if (word.size() > bytes_max) {
       return runtime::fail(fmt::format("argument must be at most {} bytes long", bytes_max));
     }
-    config.*field = std::string(words[0]);
-    return {};
+    return word;
   };
-  return directive;
+  return one_word(of, field, "text", 0, summary, parse);
 }
 
 // The value must be a single line, because INFO prints it.
-runtime::Status set_availability_zone(Config& config, Words words) {
+runtime::Result<std::string_view> parse_availability_zone(std::string_view word) {
   constexpr size_t kBytesMax = cluster::Member::kNameBytesMax;
-  if (words[0].size() > kBytesMax || words[0].find_first_of("\r\n") != std::string_view::npos) {
+  if (word.size() > kBytesMax || word.find_first_of("\r\n") != std::string_view::npos) {
     return runtime::fail(fmt::format("argument must be one line of at most {} bytes", kBytesMax));
   }
-  config.availability_zone = std::string(words[0]);
-  return {};
+  return word;
 }
 
 }  // namespace
@@ -190,19 +182,18 @@ void add_cluster_directives(std::vector<Directive>& table) {
                           "TCP port for clients that look for Sentinels; 0 for none"));
   table.push_back(text("sentinel-master", &C::sentinel_master, 0,
                        "The master name that sentinel-port reports"));
-  table.push_back({"cluster-announce-ip", "", "IP address", 0,
-                   "The address that this node announces; empty to detect it", set_announce_ip,
-                   [](const Config& config) { return config.cluster_announce_ip; }});
+  table.push_back(one_word("cluster-announce-ip", &C::cluster_announce_ip, "IP address", 0,
+                           "The address that this node announces; empty to detect it",
+                           parse_announce_ip));
   table.push_back(integer("cluster-announce-port", &C::cluster_announce_port, 0, kPortMax, 0,
                           "The announced client port; 0 for port"));
   table.push_back(integer("cluster-announce-tls-port", &C::cluster_announce_tls_port, 0, kPortMax,
                           0, "The announced TLS port; 0 for tls-port"));
   table.push_back(integer("cluster-announce-bus-port", &C::cluster_announce_bus_port, 0, kPortMax,
                           0, "The announced cluster port; 0 for cluster-port"));
-  table.push_back({"cluster-announce-hostname", "", "host name", kMutable | kLocal,
-                   "The name that clients are given for this node; empty for none",
-                   set_announce_hostname,
-                   [](const Config& config) { return config.cluster_announce_hostname; }});
+  table.push_back(one_word(
+      "cluster-announce-hostname", &C::cluster_announce_hostname, "host name", kMutable | kLocal,
+      "The name that clients are given for this node; empty for none", parse_announce_hostname));
   table.push_back(choice("cluster-preferred-endpoint-type", &C::cluster_preferred_endpoint_type,
                          {"ip", "hostname", "unknown-endpoint"}, kMutable,
                          "Whether clients are sent to addresses or to host names"));
@@ -216,10 +207,9 @@ void add_cluster_directives(std::vector<Directive>& table) {
                        kSensitive | kHidden, "A second secret that is accepted during a rotation"));
   table.push_back(name("zone", &C::zone, cluster::Member::kNameBytesMax,
                        "The failure domain; replicas are placed in different zones"));
-  table.push_back({"availability-zone", "", "text", kMutable | kLocal,
-                   "The zone that INFO and HELLO report; empty for that of zone",
-                   set_availability_zone,
-                   [](const Config& config) { return config.availability_zone; }});
+  table.push_back(one_word("availability-zone", &C::availability_zone, "text", kMutable | kLocal,
+                           "The zone that INFO and HELLO report; empty for that of zone",
+                           parse_availability_zone));
   table.push_back(integer("weight", &C::weight, 1, cluster::Member::kWeightMax, 0,
                           "The node's share of the data, relative to the others'"));
   table.push_back(yes_no("reduce-tokens", &C::reduce_tokens, 0,

@@ -95,23 +95,13 @@ runtime::Status set_bind(Config& config, Words words) {
   return {};
 }
 
-std::string get_bind(const Config& config) {
-  return join(std::vector<std::string_view>(config.bind.begin(), config.bind.end()), " ");
-}
-
-runtime::Status set_unixsocketperm(Config& config, Words words) {
-  const auto value = parse_octal(words[0], 0777);
-  if (!value) return std::unexpected(value.error());
-  config.unixsocketperm = *value;
-  return {};
-}
+std::string get_bind(const Config& config) { return join(config.bind, " "); }
 
 // Like Redis, this accepts any non-negative number and clamps it to the supported range.
-runtime::Status set_hz(Config& config, Words words) {
-  const auto value = parse_integer(words[0], 0, kIntMax);
-  if (!value) return std::unexpected(value.error());
-  config.hz = static_cast<uint32_t>(std::clamp<int64_t>(*value, 1, 500));
-  return {};
+runtime::Result<int64_t> parse_hz(std::string_view word) {
+  return parse_integer(word, 0, kIntMax).transform([](int64_t hz) {
+    return std::clamp<int64_t>(hz, 1, 500);
+  });
 }
 
 runtime::Status set_max_clients(Config& config, Words words) {
@@ -127,20 +117,10 @@ runtime::Status set_max_clients(Config& config, Words words) {
   return {};
 }
 
-runtime::Status set_dump_name(Config& config, Words words) {
-  if (words[0].empty()) return runtime::fail("dbfilename can't be empty");
-  if (words[0].find('/') != std::string::npos) {
-    return runtime::fail("dbfilename can't be a path, just a filename");
-  }
-  config.dbfilename = words[0];
-  return {};
-}
-
 // Normalizes the classes as Redis does: A stands for all of them except kOthers. Unlike in Redis,
 // the classes n, o and c are listed beside A, so that CONFIG REWRITE keeps them.
-runtime::Status set_event_classes(Config& config, Words words) {
+runtime::Result<std::string> parse_event_classes(std::string_view given) {
   constexpr std::string_view kInA = "g$lshzxetda", kOthers = "nocKEmSTIV";
-  const std::string_view given = words[0];
   if (given.find_first_not_of("Ag$lshzxeKEtmdnocaSTIV") != std::string_view::npos) {
     return runtime::fail("Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.");
   }
@@ -149,8 +129,7 @@ runtime::Status set_event_classes(Config& config, Words words) {
   std::string classes(all ? "A" : "");
   if (!all) std::ranges::copy_if(kInA, std::back_inserter(classes), has);
   std::ranges::copy_if(kOthers, std::back_inserter(classes), has);
-  config.notify_keyspace_events = classes;
-  return {};
+  return classes;
 }
 
 runtime::Status set_save(Config& config, Words words) {
@@ -247,12 +226,7 @@ runtime::Status set_percentiles(Config& config, Words words) {
 }
 
 std::string get_percentiles(const Config& config) {
-  std::string result;
-  for (const double value : config.latency_tracking_info_percentiles) {
-    if (!result.empty()) result += ' ';
-    result += format_decimal(value);
-  }
-  return result;
+  return join(config.latency_tracking_info_percentiles, " ");
 }
 
 runtime::Status add_rename(Config& config, Words words) {
@@ -301,9 +275,9 @@ void add_network(Table& table) {
   table.push_back(integer("tcp-backlog", &C::tcp_backlog, 0, kIntMax, 0,
                           "Connections that may wait to be accepted"));
   table.push_back(text("unixsocket", &C::unixsocket, 0, "Path of a Unix socket; empty for none"));
-  table.push_back({"unixsocketperm", "", "octal 0..777", 0, "Permissions of the Unix socket",
-                   set_unixsocketperm,
-                   [](const Config& config) { return format_octal(config.unixsocketperm); }});
+  table.push_back(one_word("unixsocketperm", &C::unixsocketperm, "octal 0..777", 0,
+                           "Permissions of the Unix socket", std::bind_back(parse_octal, 0777U),
+                           [](uint32_t mode) { return fmt::format("{:o}", mode); }));
   table.push_back(text("unixsocketgroup", &C::unixsocketgroup, 0,
                        "Group of the Unix socket; empty for that of the process"));
   table.push_back(text(
@@ -348,8 +322,8 @@ void add_process(Table& table) {
   table.push_back(integer("usable-cores", &C::usable_cores, 0, 4096, 0,
                           "Cores for the automatic numbers of threads; 0 to detect them"));
   table.push_back(integer("databases", &C::databases, 1, 65536, 0, "Databases for SELECT"));
-  table.push_back({"hz", "", "1..500", kMutable, "Background task runs per second", set_hz,
-                   [](const Config& config) { return std::to_string(config.hz); }});
+  table.push_back(
+      one_word("hz", &C::hz, "1..500", kMutable, "Background task runs per second", parse_hz));
   table.push_back(yes_no("daemonize", &C::daemonize, 0, "Run as a daemon"));
   table.push_back(text("pidfile", &C::pidfile, 0, "File for the process id; empty for none"));
   table.push_back(choice("loglevel", &C::loglevel,
@@ -365,9 +339,9 @@ void add_durability(Table& table) {
   table.push_back(yes_no("persistence", &C::persistence, 0,
                          "Whether the node keeps its data on disk; no for a cache in memory"));
   table.push_back(text("dir", &C::dir, 0, "The directory that holds the data"));
-  table.push_back({"dbfilename", "", "file name", 0,
-                   "The RDB file that an empty node loads and BGSAVE writes", set_dump_name,
-                   [](const Config& config) { return config.dbfilename; }});
+  table.push_back(one_word("dbfilename", &C::dbfilename, "file name", 0,
+                           "The RDB file that an empty node loads and BGSAVE writes",
+                           std::bind_back(parse_file_name, "dbfilename")));
   table.push_back(yes_no("rdb-module-keys", &C::rdb_module_keys, kMutable,
                          "Whether dumps include JSON documents, filters and sketches"));
   table.push_back(choice("appendfsync", &C::appendfsync, {"everysec", "always", "no"}, kMutable,
@@ -447,9 +421,9 @@ void add_clients(Table& table) {
                           kMutable | kShared, "Terms of a field that one pattern may match"));
   table.push_back(integer("search-min-prefix", &C::search_prefix_min, 1, kLongMax,
                           kMutable | kShared, "Bytes that a prefix in a query must have"));
-  table.push_back({"notify-keyspace-events", "", "event classes", kMutable | kShared,
-                   "The classes of keyspace events to publish", set_event_classes,
-                   [](const Config& config) { return config.notify_keyspace_events; }});
+  table.push_back(one_word("notify-keyspace-events", &C::notify_keyspace_events, "event classes",
+                           kMutable | kShared, "The classes of keyspace events to publish",
+                           parse_event_classes));
   table.push_back(integer("tracking-table-max-keys", &C::tracking_table_max_keys, 0, kLongMax,
                           kMutable, "Keys tracked for client-side caching, per thread"));
   table.push_back(integer("stream-idmp-duration", &C::stream_idmp_duration_s, 1,

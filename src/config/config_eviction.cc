@@ -8,6 +8,8 @@
 #include "quorate/config/config_directives.h"
 #include "quorate/runtime/readable_numbers.h"
 
+#include "config/config_types.h"
+
 namespace quorate::server {
 namespace {
 
@@ -20,17 +22,6 @@ runtime::Result<storage::EvictionPolicy> parse_eviction_policy(std::string_view 
   return parse_choice(text, kEvictionPolicies).transform([](size_t index) {
     return storage::eviction_policy_of(kEvictionPolicies.at(index)).value();
   });
-}
-
-runtime::Status set_maxmemory_policy(Config& config, Words words) {
-  const auto policy = parse_eviction_policy(words[0]);
-  if (!policy) return std::unexpected(policy.error());
-  config.maxmemory_policy = *policy;
-  return {};
-}
-
-std::string get_maxmemory_policy(const Config& config) {
-  return std::string(storage::name_of(config.maxmemory_policy));
 }
 
 // A later triple replaces an earlier one for the same database.
@@ -68,8 +59,10 @@ std::string get_database_maxmemory(const Config& config) {
 }  // namespace
 
 void add_eviction_directives(std::vector<Directive>& table) {
-  table.push_back({"maxmemory-policy", "", join(kEvictionPolicies, ", "), kMutable | kShared,
-                   "Which keys are evicted", set_maxmemory_policy, get_maxmemory_policy});
+  table.push_back(one_word("maxmemory-policy", &Config::maxmemory_policy,
+                           join(kEvictionPolicies, ", "), kMutable | kShared,
+                           "Which keys are evicted", parse_eviction_policy,
+                           [](auto policy) { return std::string(storage::name_of(policy)); }));
   table.push_back({"database-maxmemory", "", "database bytes policy …",
                    kWords | kAccumulates | kMutable | kShared,
                    "Memory limits and eviction policies of single databases",

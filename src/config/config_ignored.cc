@@ -9,6 +9,8 @@
 
 #include "quorate/config/config_directives.h"
 
+#include "config/config_types.h"
+
 namespace quorate::server {
 namespace {
 
@@ -17,12 +19,12 @@ constexpr int64_t kLong = std::numeric_limits<int64_t>::max();
 constexpr uint16_t kFixed = 0;  // not mutable, as in Redis
 constexpr uint16_t kOfMachine = kMutable | kLocal;
 
-struct YesNoRow {
+struct TextRow {
   std::string_view name, alias, default_value;
   uint16_t flags = kMutable;
 };
 
-constexpr YesNoRow kYesNo[] = {
+constexpr TextRow kYesNo[] = {
     {"always-show-logo", "", "no", kFixed},
     {"set-proc-title", "", "yes", kFixed},
     {"syslog-enabled", "", "no", kFixed},
@@ -166,11 +168,6 @@ constexpr ChoiceRow kChoices[] = {
      kMutable | kWords},
 };
 
-struct TextRow {
-  std::string_view name, alias, default_value;
-  uint16_t flags = kMutable;
-};
-
 constexpr TextRow kTexts[] = {
     {"proc-title-template", "", "{title} {listen-addr} {server-mode}"},
     {"locale-collate", "", ""},
@@ -226,14 +223,6 @@ runtime::Result<std::string> check_choices(Words words, Words choices) {
   return join(accepted, " ");
 }
 
-runtime::Result<std::string> check_file_name(std::string_view directive, std::string_view name) {
-  if (name.empty()) return runtime::fail(std::string(directive) + " can't be empty");
-  if (name.find('/') != name.npos) {
-    return runtime::fail(std::string(directive) + " can't be a path, just a filename");
-  }
-  return std::string(name);
-}
-
 runtime::Result<std::string> check_oom_scores(Words words) {
   if (words.size() != 3) return runtime::fail("wrong number of arguments");
   for (const std::string_view word : words) {
@@ -278,7 +267,7 @@ void add_special(std::vector<Directive>& table) {
     const std::string_view default_value =
         name == "appendfilename" ? "appendonly.aof" : "appendonlydir";
     add(table, name, "", default_value, kFixed | kForRedisFiles, "file name",
-        [name](Words words) { return check_file_name(name, words[0]); });
+        [name](Words words) { return parse_file_name(words[0], name); });
   }
   add(table, "oom-score-adj-values", "", "0 200 800", kMutable | kWords, "three integers",
       check_oom_scores);
@@ -290,30 +279,21 @@ void add_special(std::vector<Directive>& table) {
 }  // namespace
 
 void add_ignored_directives(std::vector<Directive>& table) {
-  for (const YesNoRow& row : kYesNo) {
+  for (const TextRow& row : kYesNo) {
     add(table, row.name, row.alias, row.default_value, row.flags, "yes or no", check_yes_no);
   }
   for (const IntegerRow& row : kIntegers) {
-    add(table, row.name, row.alias, row.default_value, row.flags, "integer",
-        [&row](Words words) -> runtime::Result<std::string> {
-          const auto value = parse_integer(words[0], row.min, row.max);
-          if (!value) return std::unexpected(value.error());
-          return std::to_string(*value);
-        });
+    add(table, row.name, row.alias, row.default_value, row.flags, "integer", [&row](Words words) {
+      return parse_integer(words[0], row.min, row.max).transform(PlainValue());
+    });
   }
   for (const MemoryRow& row : kMemory) {
-    add(table, row.name, row.alias, row.default_value, kMutable, "bytes",
-        [&row](Words words) -> runtime::Result<std::string> {
-          const auto value = parse_memory(words[0], row.min, kLong);
-          if (!value) return std::unexpected(value.error());
-          return std::to_string(*value);
-        });
+    add(table, row.name, row.alias, row.default_value, kMutable, "bytes", [&row](Words words) {
+      return parse_memory(words[0], row.min, kLong).transform(PlainValue());
+    });
   }
   for (const ChoiceRow& row : kChoices) {
-    const auto count =
-        static_cast<size_t>(std::find(row.choices.begin(), row.choices.end(), std::string_view{}) -
-                            row.choices.begin());
-    const Words choices(row.choices.data(), count);
+    const Words choices(row.choices.begin(), std::ranges::find(row.choices, std::string_view()));
     add(table, row.name, "", row.default_value, row.flags, join(choices, ", "),
         [choices](Words words) { return check_choices(words, choices); });
   }

@@ -23,10 +23,6 @@ constexpr size_t kTextBytesMax = size_t{16} << 20;
 constexpr int kIncludeDepthMax = 16;
 constexpr int kFilesMax = 4096;  // repeated includes can multiply exponentially
 
-std::vector<std::string_view> views(const std::vector<std::string>& words) {
-  return {words.begin(), words.end()};
-}
-
 // Returns a line for an error message. Secret values are hidden, to keep them out of terminals and
 // logs.
 std::string shown(std::string_view line, std::string_view name, const Directive* directive) {
@@ -137,8 +133,8 @@ class Loader {
       return {};
     }
     if (directive == nullptr) return fatal(place, shown(line, words.front(), nullptr), kBad);
-    const auto values = views(words);
-    const auto status = apply_directive(*directive, result_.config, Words(values).subspan(1));
+    const std::vector<std::string_view> values(words.begin() + 1, words.end());
+    const auto status = apply_directive(*directive, result_.config, values);
     if (!status) {
       return fatal(place, shown(line, words.front(), directive), status.error().message);
     }
@@ -184,7 +180,7 @@ class Loader {
   void warn_of_ignored() {
     if (ignored_.empty()) return;
     result_.warnings.push_back("directives without a meaning here, accepted and ignored: " +
-                               join(views(ignored_), ", "));
+                               join(ignored_, ", "));
   }
 
   const ConfigFiles& files_;

@@ -11,8 +11,6 @@
 namespace quorate::server {
 namespace {
 
-char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-
 template <class T>
 runtime::Result<T> parse_number(std::string_view text, int base, const char* reason) {
   if (const auto value = runtime::number_in<T>(text, base)) return *value;
@@ -24,8 +22,7 @@ constexpr const char* kNoMemory = "argument must be a memory value";
 }  // namespace
 
 bool equal_nocase(std::string_view a, std::string_view b) {
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
-                    [](char x, char y) { return lower(x) == lower(y); });
+  return runtime::lower_case(a) == runtime::lower_case(b);
 }
 
 runtime::Result<bool> parse_yes_no(std::string_view text) {
@@ -97,12 +94,12 @@ runtime::Result<double> parse_decimal(std::string_view text) {
   return runtime::fail("argument couldn't be parsed into a decimal number");
 }
 
-std::string format_octal(uint32_t value) { return fmt::format("{:o}", value); }
-
-std::string format_decimal(double value) { return fmt::format("{}", value); }
-
-std::string join(Words words, std::string_view between) {
-  return fmt::format("{}", fmt::join(words, between));
+runtime::Result<std::string> parse_file_name(std::string_view text, std::string_view directive) {
+  if (text.empty()) return runtime::fail(std::string(directive) + " can't be empty");
+  if (text.contains('/')) {
+    return runtime::fail(std::string(directive) + " can't be a path, just a filename");
+  }
+  return std::string(text);
 }
 
 }  // namespace quorate::server

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <fmt/format.h>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,9 +34,13 @@ using Words = std::span<const std::string_view>;
 // Accepts only finite numbers.
 [[nodiscard]] runtime::Result<double> parse_decimal(std::string_view text);
 
-[[nodiscard]] std::string format_octal(uint32_t value);
-// Returns the shortest decimal that parses back to the same number.
-[[nodiscard]] std::string format_decimal(double value);
-[[nodiscard]] std::string join(Words words, std::string_view between);
+// Accepts the name of a file without a directory.
+[[nodiscard]] runtime::Result<std::string> parse_file_name(std::string_view text,
+                                                           std::string_view directive);
+
+// A decimal is written as the shortest one that parses back to the same number.
+[[nodiscard]] std::string join(const auto& values, std::string_view between) {
+  return fmt::format("{}", fmt::join(values, between));
+}
 
 }  // namespace quorate::server

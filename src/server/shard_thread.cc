@@ -10,6 +10,7 @@
 #include "quorate/storage/store/memory/defragmenter.h"
 
 #include "server/settings_of.h"
+#include "server/tls_changes.h"
 
 namespace quorate::server {
 namespace {
@@ -43,10 +44,8 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
       redis::ShardEngine::Parts{*shard->loop_, *shard->random_, *shard->scheduler_, shared.commands,
                                 shared.control},
       shape.shard, engine_settings(config));
-  if (shared.peers) {
-    shard->join_peers(shared, shape);
-    shard->cluster_->replica_reads().set_enabled(config.read_leases);
-  }
+  shard->join_peers(shared, shape);
+  shard->cluster_->replica_reads().set_enabled(config.read_leases);
   // As in Redis, MIGRATE uses TLS if the links between nodes do.
   runtime::Connector* const over_tls = shard->tls_connector_.get();
   shard->engine().services().connector = over_tls != nullptr ? over_tls : shard->loop_.get();
@@ -66,9 +65,7 @@ void ShardThread::make_master_link(const Shared& shared, const std::string& dire
 // Reads the certificates anew for each TLS connection.
 runtime::Result<runtime::Connector*> ShardThread::connector_to_master(bool tls) {
   if (!tls) return loop_.get();
-  runtime::TlsSettings settings = tls_;
-  settings.peers = runtime::TlsPeers::yes;
-  auto files = runtime::TlsFiles::open(std::move(settings));
+  auto files = open_files_for_nodes(tls_);
   if (!files) return std::unexpected(files.error());
   master_connector_ = connector_over(std::make_shared<NodeTls>(std::move(*files), false), *loop_);
   return master_connector_.get();
@@ -81,8 +78,7 @@ runtime::Result<std::shared_ptr<runtime::Connector>> ShardThread::connector_to_r
   if (region_tls_ == nullptr) {
     runtime::TlsSettings settings = tls_;
     settings.is_client = true;
-    settings.peers = runtime::TlsPeers::yes;
-    auto files = runtime::TlsFiles::open(std::move(settings));
+    auto files = open_files_for_nodes(std::move(settings));
     if (!files) return std::unexpected(files.error());
     region_tls_ = std::make_shared<NodeTls>(std::move(*files), false);
   }
@@ -94,7 +90,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   // Until the first view says that the node is alone, tombstones may matter to others.
   store_->set_keeps_tombstones(true);
   coordinator::ShardCluster::Settings settings;
-  settings.links = *shared.peers;
+  settings.links = shared.peers;
   settings.shard = shape.shard;
   settings.shards = shape.shards;
   settings.on_transferred = [shard = shape.shard, transferred = shared.transferred](uint64_t ring) {
@@ -114,18 +110,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   assembly_->serve_peers(*cluster_, [this](const auto& url) { return connector_to_region(url); });
 }
 
-ShardThread::~ShardThread() {
-  join();
-  // Sockets and timers close through the loop, so it is destroyed last.
-  stop_deadline_.reset();
-  site_.reset();
-  master_link_.reset();
-  master_connector_.reset();
-  assembly_.reset();
-  cluster_.reset();
-  scheduler_.reset();
-  store_.reset();
-}
+ShardThread::~ShardThread() { join(); }
 
 void ShardThread::run() {
   thread_ = std::thread([this] {
@@ -175,7 +160,7 @@ void ShardThread::accept_http(runtime::AcceptedSocket socket, redis::HttpSite::G
 void ShardThread::set_view(const std::shared_ptr<const redis::ClusterReplies>& view) {
   loop_->post([this, view] {
     assembly_->set_cluster(view);
-    if (cluster_ != nullptr) set_view_of_cluster(view->shared_view());
+    set_view_of_cluster(view->shared_view());
     if (master_link_ != nullptr) master_link_->set_view(*view->shared_view());
   });
 }
@@ -190,7 +175,6 @@ void ShardThread::set_view_of_cluster(const std::shared_ptr<const cluster::Clust
 }
 
 void ShardThread::set_proof(const cluster::PeerProof& proof) {
-  if (cluster_ == nullptr) return;
   loop_->post([this, proof] { cluster_->set_proof(proof); });
 }
 
@@ -204,7 +188,7 @@ void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
     loop_->set_socket_options(sockets);
     assembly_->apply(engine);
     this->engine().relay().apply(relay);
-    if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
+    cluster_->replica_reads().set_enabled(read_leases);
     if (std::exchange(tls_, tls) != tls) region_tls_ = nullptr;
     if (master_link_ != nullptr) master_link_->apply(link_settings);
     configured_ = store;
@@ -217,7 +201,7 @@ void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
 
 void ShardThread::apply_store_settings() {
   store_->settings() = configured_;
-  if (cluster_ != nullptr && cluster_->view() != nullptr) {
+  if (cluster_->view() != nullptr) {
     store_->settings() =
         within_limits_of_replicas(configured_, *cluster_->view(), store_->shape().shards);
   }
@@ -233,7 +217,6 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
       ending_ = Ending::failed;
       loop_->stop();
     });
-    if (cluster_ == nullptr) return end_when_durable();
     engine().regions()->stop();
     cluster_->leave([this] {
       // The requests of other nodes get their responses in this turn and the next.

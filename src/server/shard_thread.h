@@ -44,9 +44,9 @@ class ShardThread {
     std::shared_ptr<storage::MemoryShares> memory_shares = nullptr;
     std::shared_ptr<std::atomic<unsigned>> joining_shards =
         std::make_shared<std::atomic<unsigned>>();
-    std::optional<cluster::PeerLinksSettings> peers = {};  // no value: it never has peers
-    std::shared_ptr<NodeTls> node_tls = {};                // null: peers use plain text
-    const runtime::Heartbeat* heartbeat = nullptr;         // the control thread's heartbeat
+    cluster::PeerLinksSettings peers = {};
+    std::shared_ptr<NodeTls> node_tls = {};         // null: peers use plain text
+    const runtime::Heartbeat* heartbeat = nullptr;  // the control thread's heartbeat
     // The callbacks run on the shard's thread. This one reports that the shard has completed the
     // current stage of joining under that ring.
     std::function<void(unsigned shard, uint64_t ring_digest)> transferred = {};
@@ -103,6 +103,7 @@ class ShardThread {
       const redis::ServerUrl& url);
 
   unsigned shard_;
+  // Sockets and timers close through the loop, so it is destroyed after them.
   std::unique_ptr<runtime::UvLoop> loop_;
   std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
   std::unique_ptr<runtime::Random> random_;

@@ -10,11 +10,6 @@
 namespace quorate::server {
 namespace {
 
-runtime::Result<runtime::TlsFiles> open_files_for_nodes(runtime::TlsSettings settings) {
-  settings.peers = runtime::TlsPeers::yes;
-  return runtime::TlsFiles::open(std::move(settings));
-}
-
 runtime::Status check_replication_tls(const Config& config) {
   if (!config.tls_replication) return {};
   const auto files = open_files_for_nodes(config.tls);
@@ -23,6 +18,11 @@ runtime::Status check_replication_tls(const Config& config) {
 }
 
 }  // namespace
+
+runtime::Result<runtime::TlsFiles> open_files_for_nodes(runtime::TlsSettings settings) {
+  settings.peers = runtime::TlsPeers::yes;
+  return runtime::TlsFiles::open(std::move(settings));
+}
 
 bool changes_tls(std::span<const redis::Settings::Change> changes) {
   return std::ranges::any_of(changes, [](const auto& change) {

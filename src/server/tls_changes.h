@@ -14,6 +14,9 @@
 
 namespace quorate::server {
 
+// Opens the files for connections on which the other side must have a trusted certificate.
+runtime::Result<runtime::TlsFiles> open_files_for_nodes(runtime::TlsSettings settings);
+
 bool changes_tls(std::span<const redis::Settings::Change> changes);
 // Logs the reason, and returns the error that Redis gives the client.
 runtime::Status refuse_tls_change(const runtime::Error& reason);

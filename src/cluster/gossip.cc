@@ -92,6 +92,7 @@ class GossipOfMembers final : public Gossip {
   void probe_indirectly(uint64_t sequence);
   const NodeId* next_target();
   void relay(const NodeId& requester, const GossipMessage& message);
+  void end_relay(uint64_t sequence, Kind response);
   void handle_ack(uint64_t sequence);
   void change_health(int by);
 
@@ -373,13 +374,7 @@ void GossipOfMembers::relay(const NodeId& requester, const GossipMessage& messag
   if (relays_.size() >= kRelaysMax || !beliefs_.watches(message.target)) return;
   const uint64_t sequence = ++sequence_;
   // The nack must arrive before the requester's own timeout.
-  auto nack = [this, sequence] {
-    const auto at = relays_.find(sequence);
-    if (at == relays_.end()) return;
-    const Relay expired = std::move(at->second);
-    relays_.erase(at);
-    send(expired.requester, {Kind::nack, expired.sequence, {}, 0, {}});
-  };
+  auto nack = [this, sequence] { end_relay(sequence, Kind::nack); };
   const uint64_t timeout_us = std::min(settings_.probe_timeout_us,
                                        settings_.probe_interval_us - settings_.probe_timeout_us) /
                               5 * 4;
@@ -395,11 +390,15 @@ void GossipOfMembers::handle_ack(uint64_t sequence) {
   for (auto& [member, doubt] : doubts_) {
     if (doubt.sequence == sequence && sequence != 0) doubt.sequence = 0;
   }
+  end_relay(sequence, Kind::ack);
+}
+
+void GossipOfMembers::end_relay(uint64_t sequence, Kind response) {
   const auto at = relays_.find(sequence);
   if (at == relays_.end()) return;
-  const Relay acked = std::move(at->second);
+  const Relay ended = std::move(at->second);
   relays_.erase(at);
-  send(acked.requester, {Kind::ack, acked.sequence, {}, 0, {}});
+  send(ended.requester, {response, ended.sequence, {}, 0, {}});
 }
 
 void GossipOfMembers::change_health(int by) {

@@ -8,6 +8,7 @@
 #include "quorate/object/hex.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/mutants.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::cluster {
 namespace {
@@ -37,11 +38,9 @@ std::optional<std::map<std::string, std::string, std::less<>>> read_lines(std::s
   std::map<std::string, std::string, std::less<>> lines;
   text = text.substr(0, check);
   while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    const std::string_view line = text.substr(0, end);
-    const size_t blank = std::min(line.find(' '), line.size());
-    lines.emplace(line.substr(0, blank), line.substr(std::min(blank + 1, line.size())));
-    text.remove_prefix(std::min(end + 1, text.size()));
+    std::string_view line = runtime::next_word(text, '\n');
+    const std::string_view name = runtime::next_word(line);
+    lines.emplace(name, line);
   }
   return lines;
 }

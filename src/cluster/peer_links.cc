@@ -49,9 +49,7 @@ std::vector<PeerLinks::LinkEntry>::iterator PeerLinks::entry_of(const PeerLink& 
 void PeerLinks::accept(std::unique_ptr<runtime::Stream> stream) {
   if (shut_ || unauthenticated_ >= settings_.strangers_max) return;
   ++unauthenticated_;
-  LinkEntry entry;
-  entry.unauthenticated = true;
-  make_link(Role::accepts, std::move(stream), std::move(entry));
+  make_link(Role::accepts, std::move(stream), {.unauthenticated = true});
 }
 
 // ---- sending
@@ -184,10 +182,7 @@ void PeerLinks::begin_route(const NodeId& to,
   Route& route = routes_[to];
   const auto done = std::move(route.pending);
   if (!got) return route_failed(to, got.error());
-  LinkEntry entry;
-  entry.expected = to;
-  entry.routed = true;
-  route.link = make_link(Role::connects, *std::move(got), std::move(entry));
+  route.link = make_link(Role::connects, *std::move(got), {.expected = to, .routed = true});
 }
 
 void PeerLinks::route_failed(const NodeId& to, const runtime::Error& why) {
@@ -227,9 +222,7 @@ void PeerLinks::meet(const std::string& host, uint16_t port, Met done) {
       host, port, settings_.connect_timeout_us,
       [this, id](runtime::Result<std::unique_ptr<runtime::Stream>> got) {
         if (!got) return finish_meeting(id, std::unexpected(got.error()));
-        LinkEntry entry;
-        entry.meeting = id;
-        make_link(Role::connects, *std::move(got), std::move(entry));
+        make_link(Role::connects, *std::move(got), {.meeting = id});
       });
 }
 

@@ -9,6 +9,7 @@
 #include <queue>
 #include <utility>
 
+#include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/digest.h"
 
@@ -44,8 +45,8 @@ class Walk {
     while (stops_.size() <= rank) {
       if (tokens_left_ == 0) return nullptr;
       const Place member = ring[next_token_].member;
-      const auto met = [&](const Stop& stop) { return stop.member == member; };
-      if (std::none_of(stops_.begin(), stops_.end(), met)) stops_.push_back({member, next_token_});
+      if (!std::ranges::contains(stops_, member, &Stop::member))
+        stops_.push_back({member, next_token_});
       next_token_ = ring.after(next_token_);
       --tokens_left_;
     }
@@ -117,9 +118,6 @@ class Assignment {
     size_t first = 0;  // an index into `held`, once that is sorted
   };
 
-  static bool contains(const Ranks& ranks, uint16_t rank) {
-    return std::find(ranks.begin(), ranks.end(), rank) != ranks.end();
-  }
   const Walk::Stop* stop(const Slot& slot, size_t rank) {
     return walks_[slot.walk].stop(ring_, rank);
   }
@@ -148,7 +146,8 @@ bool Assignment::propose_to_next(Slot& slot) {
   for (uint16_t rank = 0;; ++rank) {
     const Walk::Stop* met = stop(slot, rank);
     if (met == nullptr) return false;
-    if (contains(slot.held, rank) || contains(slot.refused, rank)) continue;
+    if (std::ranges::contains(slot.held, rank) || std::ranges::contains(slot.refused, rank))
+      continue;
     if (!domains_.admits(held, met->member)) continue;
     slot.held.push_back(rank);
     return true;
@@ -246,15 +245,12 @@ RingPosition token_position(const object::NodeId& id, TokenIndex index) {
   name[id.size()] = static_cast<char>(index >> 8);
   name[id.size() + 1] = static_cast<char>(index);
   const runtime::Md5 digest = runtime::md5({name.data(), name.size()});
-  RingPosition position = 0;
-  for (size_t i = 0; i < sizeof position; ++i) position = position << 8 | digest[i];
-  return position;
+  return object::get_big_endian<RingPosition>(digest.data());
 }
 
 Ring::Ring(std::vector<RingMember> members, unsigned replicas) : members_(std::move(members)) {
   QUORATE_ASSERT(members_.size() <= kMembersMax && replicas > 0 && replicas <= kReplicasMax);
-  std::sort(members_.begin(), members_.end(),
-            [](const RingMember& left, const RingMember& right) { return left.id < right.id; });
+  std::ranges::sort(members_, {}, &RingMember::id);
   std::vector<RingMember> holding;
   std::vector<Place> place_of;  // maps indices in `holding` to indices in members_
   std::vector<Token> tokens;

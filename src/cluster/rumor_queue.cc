@@ -6,14 +6,6 @@
 #include <vector>
 
 namespace quorate::cluster {
-namespace {
-
-template <class Record>
-void append(std::vector<Record>& to, const std::vector<Record>& records) {
-  to.insert(to.end(), records.begin(), records.end());
-}
-
-}  // namespace
 
 void RumorQueue::add(std::string subject, News news) {
   static const size_t kHeadBytes = wire::encode(GossipMessage{}).size();
@@ -35,9 +27,9 @@ void RumorQueue::take(News& news, size_t bytes_max, unsigned times_max) {
     // The first record is always included, so one that exceeds the limit is sent alone.
     if (bytes != 0 && bytes + rumor.bytes > bytes_max) continue;
     bytes += rumor.bytes;
-    append(news.liveness, rumor.news.liveness);
-    append(news.members, rumor.news.members);
-    append(news.settings, rumor.news.settings);
+    news.liveness.append_range(rumor.news.liveness);
+    news.members.append_range(rumor.news.members);
+    news.settings.append_range(rumor.news.settings);
     if (++rumor.times_sent >= times_max) rumors_.erase(at);
     if (bytes >= bytes_max) return;
   }

@@ -187,10 +187,8 @@ std::vector<TokenIndex> choose_tokens(const std::vector<RingMember>& members,
     if (member.id != joining.id && !member.tokens.empty()) all.push_back(member);
   }
   all.push_back(joining);
-  std::sort(all.begin(), all.end(),
-            [](const RingMember& left, const RingMember& right) { return left.id < right.id; });
-  const auto found = std::find_if(
-      all.begin(), all.end(), [&](const RingMember& member) { return member.id == joining.id; });
+  std::ranges::sort(all, {}, &RingMember::id);
+  const auto found = std::ranges::find(all, joining.id, &RingMember::id);
   Joining ring(all, static_cast<Place>(found - all.begin()), replicas);
   const unsigned wanted = tokens_wanted(all, joining);
   std::vector<TokenIndex> chosen;

@@ -40,11 +40,7 @@ void LoadFence::raise(const std::string& file, Done done) {
         return std::vector{load.setting(members)};
       },
       [this, raised = std::move(raised)](runtime::Status saved) mutable {
-        if (saved) {
-          await_members(std::move(raised));
-        } else {
-          raised(std::move(saved));
-        }
+        await_members(std::move(saved), std::move(raised));
       });
 }
 
@@ -59,11 +55,7 @@ void LoadFence::lower(Done done) {
       [this, own, done = std::move(done)](runtime::Status saved) mutable {
         loading_ = false;
         if (saved && !*own) saved = runtime::fail("another node has taken over meanwhile");
-        if (saved) {
-          await_members(std::move(done));
-        } else {
-          done(std::move(saved));
-        }
+        await_members(std::move(saved), std::move(done));
       });
 }
 
@@ -72,7 +64,8 @@ void LoadFence::abandon() {
   record_pending_state();
 }
 
-void LoadFence::await_members(Done done) {
+void LoadFence::await_members(runtime::Status saved, Done done) {
+  if (!saved) return done(std::move(saved));
   waiting_ = std::move(done);
   if (acknowledged_by_all()) return end_wait();
   timeout_ = loop_.start_timer(kAcknowledgeTimeoutUs, 0, [this] {

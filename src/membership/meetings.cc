@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <ranges>
 #include <utility>
 
 #include "quorate/cluster/peer_handshake.h"
@@ -76,9 +77,7 @@ std::set<NodeId> Meetings::seed_nodes() const {
     if (meeting.kind != Kind::seed || !meeting.reached || !has_met(meeting)) continue;
     by_seed.emplace(meeting.address(), *meeting.reached);
   }
-  std::set<NodeId> nodes;
-  for (const auto& [seed, node] : by_seed) nodes.insert(node);
-  return nodes;
+  return std::ranges::to<std::set<NodeId>>(std::views::values(by_seed));
 }
 
 Meetings::SeedStates Meetings::seed_states() const {

@@ -27,7 +27,7 @@ std::string seed_mark_of(const object::NodeId& node) {
 
 std::vector<cluster::Setting> SeedWait::missing_marks(const cluster::MemberList& members) const {
   std::vector<cluster::Setting> marks;
-  if (is_persistent_) return marks;
+  if (settings_.is_persistent) return marks;
   for (const object::NodeId& node : meetings_.seed_nodes()) {
     std::string name = seed_mark_of(node);
     if (members.setting(name) == nullptr) marks.push_back({std::move(name), 1, node, ""});
@@ -49,7 +49,7 @@ bool SeedWait::is_over(const cluster::Gossip& gossip,
   if (members.size() > 1 && !cluster_key_of(members)) return false;
   if (is_waived_) return true;
   if (meetings_.is_trying_a_seed()) return false;
-  return is_persistent_ || awaited_seeds().empty() || has_most_seeds(gossip);
+  return settings_.is_persistent || awaited_seeds().empty() || has_most_seeds(gossip);
 }
 
 // A seed that has lost its identity since it was met has the same address or name as before.
@@ -72,13 +72,14 @@ bool SeedWait::has_all_seeds(const cluster::Gossip& gossip) const {
 bool SeedWait::may_found(const cluster::Gossip& gossip) {
   if (is_waived_) return true;
   const size_t seeds = meetings_.seed_states().size();
-  if (has_been_member_ || seeds == 0) return false;
+  if (settings_.has_been_member || seeds == 0) return false;
   // The cluster that this node has left may have more members than seeds, and still be serving.
   const Presence present = presence(gossip);
-  const bool has_most_members = 2 * present.responding_members > former_members_;
+  const bool has_most_members = 2 * present.responding_members > settings_.former_members;
   if (has_most_members && has_all_seeds(gossip))
     return (seeds > 1 && gossip.members().size() > 1) || !meetings_.is_contacting_a_seed();
-  if (is_persistent_ || !has_most_members || 2 * present.responding_seeds <= present.seeds) {
+  if (settings_.is_persistent || !has_most_members ||
+      2 * present.responding_seeds <= present.seeds) {
     majority_since_us_.reset();
     return false;
   }
@@ -122,7 +123,7 @@ void SeedWait::log_wait() {
   for (const auto& [seed, failure] : awaited_seeds()) {
     seeds.push_back(fmt::format("{} ({})", seed, failure));
   }
-  if (seeds.empty() && !has_been_member_) return;
+  if (seeds.empty() && !settings_.has_been_member) return;
   logged_us_ = now_us();
   if (seeds.empty()) {
     return spdlog::warn(
@@ -133,7 +134,7 @@ void SeedWait::log_wait() {
       "This node is empty, and waits for {} seeds, which may have the cluster's data. It has not "
       "met "
       "{}. If none of them has data, DYN.BOOTSTRAP founds a cluster without them",
-      is_persistent_ ? "all its" : "a majority of its", fmt::join(seeds, ", "));
+      settings_.is_persistent ? "all its" : "a majority of its", fmt::join(seeds, ", "));
 }
 
 }  // namespace quorate::server

@@ -30,11 +30,7 @@ class SeedWait {
  public:
   // REQUIRES: the references outlive it.
   SeedWait(runtime::Loop& loop, const Meetings& meetings, const ClusterControlSettings& settings)
-      : loop_(loop),
-        meetings_(meetings),
-        is_persistent_(settings.is_persistent),
-        has_been_member_(settings.has_been_member),
-        former_members_(settings.former_members) {}
+      : loop_(loop), meetings_(meetings), settings_(settings) {}
 
   // Returns the marks that this node has to announce.
   std::vector<cluster::Setting> missing_marks(const cluster::MemberList& members) const;
@@ -62,8 +58,7 @@ class SeedWait {
 
   runtime::Loop& loop_;
   const Meetings& meetings_;
-  const bool is_persistent_, has_been_member_;
-  const size_t former_members_;
+  const ClusterControlSettings& settings_;
   const uint64_t started_us_ = now_us();
   std::optional<uint64_t> majority_since_us_, logged_us_;
   bool is_waived_ = false;

@@ -9,6 +9,7 @@
 
 #include "quorate/config/config_directives.h"
 #include "quorate/config/config_syntax.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::server {
 
@@ -99,8 +100,7 @@ runtime::Result<uint64_t> AppendOnlyFiles::next_sequence_number() const {
 runtime::Result<std::vector<std::string>> parse_manifest(std::string_view text) {
   std::vector<std::string> names, increments;
   while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    const std::string_view line = runtime::next_word(text, '\n');
     if (trimmed(line).empty() || line.front() == '#') continue;
     const auto words = split_line(line);
     std::string name, type;

@@ -19,7 +19,7 @@ namespace quorate::server {
 
 runtime::Result<bool> DumpLoad::find_files() {
   const bool begun = has_begun();
-  auto found = takeover_.find();
+  auto found = parts_.takeover.find();
   if (!found) return std::unexpected(found.error());
   found_ = *std::move(found);
   if (begun) find_marked_backup();
@@ -50,7 +50,7 @@ void DumpLoad::find_marked_backup() {
     if (slash == std::string::npos) return;
     const std::string& path = paths.emplace_back(directory_ + named.substr(slash));
     const bool known = std::ranges::contains(found_.paths, path);
-    if (known || !files_.exists(path)) return;
+    if (known || !parts_.files.exists(path)) return;
   }
   if (paths.empty()) return;
   found_ = {};
@@ -58,8 +58,9 @@ void DumpLoad::find_marked_backup() {
 }
 
 runtime::Result<redis::SourceFiles> DumpLoad::open() {
-  if (auto begun = takeover_.begin_load(found_); !begun) return std::unexpected(begun.error());
-  auto opened = found_.open(files_);
+  if (auto begun = parts_.takeover.begin_load(found_); !begun)
+    return std::unexpected(begun.error());
+  auto opened = found_.open(parts_.files);
   if (!opened) return opened;
   opened->begun = replaces_ || has_begun();
   if (!marks_) return opened;
@@ -71,7 +72,7 @@ runtime::Result<redis::SourceFiles> DumpLoad::open() {
 }
 
 runtime::Result<std::vector<std::string>> DumpLoad::check(const redis::DumpLimits& limits) const {
-  const auto opened = found_.open(files_);
+  const auto opened = found_.open(parts_.files);
   if (!opened) return std::unexpected(opened.error());
   std::set<std::string> libraries;  // Each master of a Redis Cluster has its own copy of them.
   for (const redis::SourceFile& dump : opened->files) {
@@ -87,16 +88,16 @@ void DumpLoad::replace(const std::vector<std::string>& names, uint64_t client_id
                        std::move_only_function<void(runtime::Status)> ended) {
   for (const std::string& name : names) found_.paths.push_back(directory_ + "/" + name);
   replaces_ = true;
-  marks_ = cluster_.members().size() == 1;
+  marks_ = parts_.cluster.members().size() == 1;
   ended_ = std::move(ended);
   disk_ = runtime::make_worker_thread("dump", runtime::Priority::background);
   disk_->post([this, client_id, limits] {
-    control_.post([this, client_id, libraries = check(limits)] {
+    parts_.control.post([this, client_id, libraries = check(limits)] {
       disk_ = nullptr;
       if (!libraries) return finish(std::unexpected(libraries.error()));
-      ShardThread& first = *shards_[0];
+      ShardThread& first = *parts_.shards[0];
       first.loop().post([this, &first, client_id, code = *libraries] {
-        control_.post(
+        parts_.control.post(
             [this, client_id, good = redis::check_libraries(first.engine().functions(), code)] {
               if (good) {
                 replace_by_checked(client_id);
@@ -128,30 +129,30 @@ void DumpLoad::start(uint64_t client_id, std::move_only_function<void(runtime::S
       fmt::format("Loading '{}', {} MiB", fmt::join(found_.paths, "', '"), files->bytes() >> 20));
   if (!found_.left.empty()) spdlog::info("'{}' also exists, and is not loaded", found_.left);
   const std::string& last = found_.paths.back();
-  fence_.raise(last.substr(last.rfind('/') + 1),
-               [this, client_id, files = *std::move(files)](const runtime::Status& raised) mutable {
-                 if (stopping_) return;
-                 if (raised) {
-                   run(client_id, std::move(files));
-                 } else {
-                   finish(raised);
-                 }
-               });
+  parts_.fence.raise(last.substr(last.rfind('/') + 1), [this, client_id, files = *std::move(files)](
+                                                           const runtime::Status& raised) mutable {
+    if (stopping_) return;
+    if (raised) {
+      run(client_id, std::move(files));
+    } else {
+      finish(raised);
+    }
+  });
 }
 
 void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
-  for (const auto& shard : shards_) {
+  for (const auto& shard : parts_.shards) {
     shard->loop().post(
         [&engine = shard->engine(), client_id] { engine.availability().set_loader(client_id); });
   }
-  ShardThread& first = *shards_[0];
+  ShardThread& first = *parts_.shards[0];
   first.loop().post([this, &first, client_id, files = std::move(files)]() mutable {
     redis::LoadHandler handler;
     handler.progress = [this, bytes = files.bytes()](uint64_t left) {
-      loading_.reach(bytes - left, bytes);
+      parts_.loading.reach(bytes - left, bytes);
     };
     handler.ended = [this](runtime::Result<redis::LoadedFiles> result) {
-      control_.post([this, result = std::move(result)] { loaded(result); });
+      parts_.control.post([this, result = std::move(result)] { loaded(result); });
     };
     first.engine().sessions().open(
         redis::make_file_loader(first.engine(), std::move(files), std::move(handler)), client_id,
@@ -163,7 +164,7 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
   if (!result) return finish(std::unexpected(result.error()));
   if (result->keys != 0) spdlog::info("Loaded {} keys", result->keys);
   if (found_.append_only) spdlog::info("Replayed {} commands", result->commands);
-  loading_.loaded_from_rdb(result->keys);
+  parts_.loading.loaded_from_rdb(result->keys);
   if (result->module_keys != 0) spdlog::warn("Left out: {} keys of modules", result->module_keys);
   if (!result->omitted.empty()) spdlog::info("Not loaded: {}", result->omitted);
   committing_ = commit(*result);
@@ -173,7 +174,8 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
 // The keys must be durable, and the files recorded, before the marker is removed and before any
 // client changes a key.
 runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
-  const uint64_t state = co_await collect_data_state(control_, shards_, cluster_.members());
+  const uint64_t state =
+      co_await collect_data_state(parts_.control, parts_.shards, parts_.cluster.members());
   const auto sync = [](ShardThread& shard, auto done) {
     storage::ShardStore& store = shard.store();
     store.syncs().when_synced(store.journal().end_position(), [done, &store] {
@@ -181,11 +183,11 @@ runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
       store.checkpoint(done);  // A journal that has failed needs a checkpoint.
     });
   };
-  co_await on_each_shard(control_, shards_, sync).all();
-  runtime::Status status = takeover_.end_load(loaded, state);
+  co_await on_each_shard(parts_.control, parts_.shards, sync).all();
+  runtime::Status status = parts_.takeover.end_load(loaded, state);
   if (status) {
-    const runtime::Future<runtime::Status> lowered(control_);
-    fence_.lower(lowered.setter());
+    const runtime::Future<runtime::Status> lowered(parts_.control);
+    parts_.fence.lower(lowered.setter());
     status = co_await lowered;
   }
   finish(status ? forget_begun() : status);
@@ -196,10 +198,10 @@ void DumpLoad::finish(const runtime::Status& status) {
       {runtime::EventKind::restore,
        status ? runtime::Severity::warning : runtime::Severity::critical,
        status ? fmt::format("A load has replaced all keys. It had {} keys in its dump",
-                            loading_.stats().rdb_keys)
+                            parts_.loading.stats().rdb_keys)
               : std::string("A load has failed. This node's log says why")});
   if (status) return ended_({});
-  fence_.abandon();
+  parts_.fence.abandon();
   ended_(runtime::fail("Can't load what a Redis has left: " + status.error().message));
 }
 

@@ -41,16 +41,7 @@ class DumpLoad {
     Takeover& takeover;
   };
 
-  explicit DumpLoad(const Parts& parts)
-      : control_(parts.control),
-        shards_(parts.shards),
-        cluster_(parts.cluster),
-        loading_(parts.loading),
-        fence_(parts.fence),
-        takeover_(parts.takeover),
-        files_(parts.files),
-        marker_files_(parts.data.state_files()),
-        directory_(parts.data.path()) {}
+  explicit DumpLoad(const Parts& parts) : parts_(parts) {}
 
   // Whether an earlier start has left a load unfinished.
   bool has_begun() const { return marker_files_.exists(mark()); }
@@ -81,15 +72,9 @@ class DumpLoad {
   runtime::Async<void> commit(redis::LoadedFiles loaded);
   void finish(const runtime::Status& status);
 
-  runtime::Loop& control_;
-  const ShardThreads& shards_;
-  const ClusterControl& cluster_;
-  Loading& loading_;
-  LoadFence& fence_;
-  Takeover& takeover_;
-  runtime::FileSystem& files_;
-  runtime::FileSystem& marker_files_;
-  std::string directory_;
+  const Parts parts_;
+  runtime::FileSystem& marker_files_ = parts_.data.state_files();
+  const std::string directory_ = parts_.data.path();
   RedisFiles found_;
   runtime::Async<void> committing_;
   bool replaces_ = false;

@@ -32,8 +32,6 @@ class Takeover {
   // The files that a save writes.
   struct Targets {
     bool dump = false, append_only = false;
-
-    bool any() const { return dump || append_only; }
   };
 
   // REQUIRES: the arguments outlive this. `config` is that of the start, and `dump_origin` is

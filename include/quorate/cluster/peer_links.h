@@ -164,7 +164,7 @@ class PeerLinks final : private PeerLinkOwner {
     Met done;
   };
   struct LinkEntry {
-    std::unique_ptr<PeerLink> link;
+    std::unique_ptr<PeerLink> link = nullptr;
     object::NodeId expected{};  // the node that the route leads to, if `routed`
     bool routed = false;
     uint64_t meeting = 0;  // the key in meetings_, or 0

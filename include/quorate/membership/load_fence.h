@@ -42,7 +42,7 @@ class LoadFence {
     return load && load->loader == self_ && !load->failed;
   }
   runtime::Status check_cluster() const;
-  void await_members(Done done);
+  void await_members(runtime::Status saved, Done done);
   bool acknowledged_by_all() const;
   void end_wait();
   void record_pending_state();

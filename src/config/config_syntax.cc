@@ -31,7 +31,7 @@ class Splitter {
       const char c = rest_.front();
       rest_.remove_prefix(1);
       if (c == '"' || c == '\'') {
-        const bool closed = c == '"' ? read_double(word) : read_single(word);
+        const bool closed = read_quoted(word, c);
         return closed && (rest_.empty() || is_space(rest_.front()));
       }
       word += c;
@@ -39,29 +39,16 @@ class Splitter {
     return true;
   }
 
-  // These two start after the opening quote, and return whether they found the closing one.
-  bool read_double(std::string& word) {
+  // Starts after the opening quote, and returns whether it has found the closing one.
+  bool read_quoted(std::string& word, char quote) {
     while (!rest_.empty()) {
       const char c = rest_.front();
       rest_.remove_prefix(1);
-      if (c == '"') return true;
-      if (c == '\\' && !rest_.empty()) {
+      if (c == quote) return true;
+      const bool is_escape =
+          c == '\\' && !rest_.empty() && (quote == '"' || rest_.front() == quote);
+      if (is_escape) {
         read_escape(word);
-      } else {
-        word += c;
-      }
-    }
-    return false;
-  }
-
-  bool read_single(std::string& word) {
-    while (!rest_.empty()) {
-      const char c = rest_.front();
-      rest_.remove_prefix(1);
-      if (c == '\'') return true;
-      if (c == '\\' && rest_.starts_with('\'')) {
-        word += '\'';
-        rest_.remove_prefix(1);
       } else {
         word += c;
       }

@@ -17,27 +17,12 @@
 
 #include "quorate/runtime/files.h"
 
+#include "runtime/descriptor.h"
+
 namespace quorate::runtime {
 namespace {
 
 constexpr mode_t kFilePermissions = 0640;  // further narrowed by the umask
-
-// Owns a file descriptor.
-class Descriptor {
- public:
-  explicit Descriptor(int number) : number_(number) {}
-  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  Descriptor& operator=(Descriptor&&) = delete;
-  ~Descriptor() {
-    if (number_ >= 0) ::close(number_);
-  }
-  int number() const { return number_; }
-  bool valid() const { return number_ >= 0; }
-  void release() { number_ = -1; }
-
- private:
-  int number_;
-};
 
 // Repeats a system call for as long as a signal interrupts it.
 template <class Call>

@@ -13,6 +13,8 @@
 
 #include "quorate/runtime/process.h"
 
+#include "runtime/descriptor.h"
+
 namespace quorate::runtime {
 namespace {
 
@@ -109,14 +111,11 @@ unsigned usable_cores() {
 }
 
 bool can_open_files(unsigned count) {
-  std::vector<int> opened;
+  std::vector<Descriptor> opened;
   while (opened.size() < count) {
-    const int descriptor = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    if (descriptor < 0) break;
-    opened.push_back(descriptor);
+    if (!opened.emplace_back(open("/dev/null", O_RDONLY | O_CLOEXEC)).valid()) return false;
   }
-  for (const int descriptor : opened) close(descriptor);
-  return opened.size() == count;
+  return true;
 }
 
 }  // namespace quorate::runtime

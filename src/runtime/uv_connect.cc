@@ -1,8 +1,8 @@
 // This file implements a connection attempt: it resolves the host, then tries each address until
 // one connects.
 //
-// libuv may still refer to the DNS request and the poll handle after their owner is destroyed, so
-// both are in heap blocks that free themselves.
+// libuv may still refer to the DNS request after its owner is destroyed, so that is in a heap block
+// that frees itself.
 #include "runtime/uv_connect.h"
 
 #include <algorithm>
@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/polled_socket.h"
 #include "runtime/uv_stream.h"
 
 namespace quorate::runtime {
@@ -34,9 +35,8 @@ int bind_to_source(int descriptor, const std::string& address) {
 
 class UvConnect final : public PendingConnection {
  public:
-  UvConnect(Loop& loop, uv_loop_t* uv_loop, const Endpoint& endpoint, ConnectHandler on_done)
+  UvConnect(Loop& loop, const Endpoint& endpoint, ConnectHandler on_done)
       : loop_(loop),
-        uv_loop_(uv_loop),
         on_done_(std::move(on_done)),
         source_(endpoint.source_address),
         what_(std::string(kConnectErrorPrefix) + " to " + endpoint.host + ":" +
@@ -69,18 +69,13 @@ class UvConnect final : public PendingConnection {
     uv_getaddrinfo_t request{};
     UvConnect* owner = nullptr;
   };
-  struct Attempt {
-    uv_poll_t handle{};
-    int descriptor = -1;
-    UvConnect* owner = nullptr;
-  };
 
   void resolve(const std::string& host, const std::string& port, const addrinfo& hints) {
     resolution_ = new Resolution;
     resolution_->owner = this;
     resolution_->request.data = resolution_;
-    const int code = uv_getaddrinfo(uv_loop_, &resolution_->request, &on_resolved, host.c_str(),
-                                    port.c_str(), &hints);
+    const int code = uv_getaddrinfo(uv_loop_of(loop_), &resolution_->request, &on_resolved,
+                                    host.c_str(), port.c_str(), &hints);
     if (code == 0) return;
     delete std::exchange(resolution_, nullptr);
     step_ = loop_.start_timer(0, 0, [this, code] { fail_to_resolve(code); });
@@ -121,56 +116,37 @@ class UvConnect final : public PendingConnection {
   }
 
   int try_address(const addrinfo& address) {
-    const int descriptor = socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (descriptor < 0) return errno;
-    if (const int code = bind_to_source(descriptor, source_); code != 0) {
-      ::close(descriptor);
-      return code;
+    Descriptor descriptor(socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (!descriptor.valid()) return errno;
+    if (const int code = bind_to_source(descriptor.number(), source_); code != 0) return code;
+    if (connect(descriptor.number(), address.ai_addr, address.ai_addrlen) != 0 &&
+        errno != EINPROGRESS) {
+      return errno;
     }
-    if (connect(descriptor, address.ai_addr, address.ai_addrlen) != 0 && errno != EINPROGRESS) {
-      const int code = errno;
-      ::close(descriptor);
-      return code;
-    }
-    auto attempt = std::make_unique<Attempt>();
-    if (const int code = uv_poll_init(uv_loop_, &attempt->handle, descriptor); code != 0) {
-      ::close(descriptor);
-      return -code;
-    }
-    attempt->descriptor = descriptor;
-    attempt->owner = this;
-    attempt_ = attempt.release();
-    attempt_->handle.data = attempt_;
-    uv_poll_start(&attempt_->handle, UV_WRITABLE, [](uv_poll_t* h, int status, int /*events*/) {
-      auto* attempt = static_cast<Attempt*>(h->data);
-      if (attempt->owner != nullptr) attempt->owner->on_connect_result(status);
-    });
+    auto attempt = std::make_unique<PolledSocket>(std::move(descriptor));
+    const int code = attempt->attach(loop_, [this](int status) { on_connect_result(status); });
+    if (code != 0) return code;
+    attempt_ = std::move(attempt);
+    attempt_->watch(UV_WRITABLE);
     return 0;
   }
 
   void on_connect_result(int status) {
     int code = 0;
     socklen_t length = sizeof code;
-    getsockopt(attempt_->descriptor, SOL_SOCKET, SO_ERROR, &code, &length);
+    getsockopt(attempt_->descriptor(), SOL_SOCKET, SO_ERROR, &code, &length);
     if (code == 0) code = -status;  // libuv reports every socket error as EBADF
-    const int descriptor = end_attempt();
-    if (code == 0) return finish(make_uv_stream(uv_loop_, descriptor, 0));
-    ::close(descriptor);
+    if (code == 0) {
+      const int descriptor = attempt_->take().release();
+      return finish(make_uv_stream(uv_loop_of(loop_), descriptor, 0));
+    }
+    attempt_.reset();
     if (!to_try_.empty()) return try_next();
     finish(fail_errno(code, what_));
   }
 
-  // Closes the attempt's poll handle and returns its descriptor, which the caller now owns.
-  int end_attempt() {
-    Attempt* attempt = std::exchange(attempt_, nullptr);
-    attempt->owner = nullptr;
-    uv_close(reinterpret_cast<uv_handle_t*>(&attempt->handle),
-             [](uv_handle_t* h) { delete static_cast<Attempt*>(h->data); });
-    return attempt->descriptor;
-  }
-
   void abandon() {
-    if (attempt_ != nullptr) ::close(end_attempt());
+    attempt_.reset();
     if (resolution_ == nullptr) return;
     resolution_->owner = nullptr;
     // Cancelling fails if the lookup has started. It then finishes, and the callback frees it.
@@ -189,13 +165,12 @@ class UvConnect final : public PendingConnection {
   }
 
   Loop& loop_;
-  uv_loop_t* const uv_loop_;
   ConnectHandler on_done_;
   const std::string source_;
   const std::string what_;  // Every error message begins with this.
   std::unique_ptr<Timer> deadline_, step_;
   Resolution* resolution_ = nullptr;
-  Attempt* attempt_ = nullptr;
+  std::unique_ptr<PolledSocket> attempt_;
   addrinfo* addresses_ = nullptr;
   std::vector<const addrinfo*> to_try_;  // tried from the back
 };
@@ -213,18 +188,16 @@ Status check_source_address(const std::string& address) {
   if (!is_ip_address(address)) return fail("'" + address + "' is not an IP address");
   const std::string what = "connections cannot come from " + address;
   const int family = address.contains(':') ? AF_INET6 : AF_INET;
-  const int descriptor = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (descriptor < 0) return fail_errno(errno, what);
-  const int code = bind_to_source(descriptor, address);
-  ::close(descriptor);
+  const Descriptor descriptor(socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (!descriptor.valid()) return fail_errno(errno, what);
+  const int code = bind_to_source(descriptor.number(), address);
   if (code != 0) return fail_errno(code, what);
   return {};
 }
 
-std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, uv_loop_t* uv_loop,
-                                                    const Endpoint& endpoint, uint64_t timeout_us,
-                                                    ConnectHandler on_done) {
-  auto connection = std::make_unique<UvConnect>(loop, uv_loop, endpoint, std::move(on_done));
+std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, const Endpoint& endpoint,
+                                                    uint64_t timeout_us, ConnectHandler on_done) {
+  auto connection = std::make_unique<UvConnect>(loop, endpoint, std::move(on_done));
   connection->begin(endpoint, timeout_us);
   return connection;
 }

@@ -16,9 +16,8 @@ struct Endpoint {
   std::string source_address;  // empty: any
 };
 
-// Implements UvLoop::connect_tcp(). `loop` runs on `uv_loop`.
-std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, uv_loop_t* uv_loop,
-                                                    const Endpoint& endpoint, uint64_t timeout_us,
-                                                    ConnectHandler on_done);
+// Implements UvLoop::connect_tcp(). REQUIRES: `loop` is a UvLoop.
+std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, const Endpoint& endpoint,
+                                                    uint64_t timeout_us, ConnectHandler on_done);
 
 }  // namespace quorate::runtime

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <utility>
 
+#include "runtime/polled_socket.h"
 #include "runtime/tls_errors.h"
 
 namespace quorate::runtime {
@@ -15,39 +16,24 @@ namespace {
 
 class UvHandshake final : public PendingHandshake {
  public:
-  UvHandshake(Loop& loop, uv_loop_t* uv_loop, int descriptor, TlsSession session,
-              uint64_t timeout_us, PeekEnough enough, HandshakeHandler on_done)
-      : uv_loop_(uv_loop),
-        descriptor_(descriptor),
+  UvHandshake(Loop& loop, int descriptor, TlsSession session, uint64_t timeout_us,
+              PeekEnough enough, HandshakeHandler on_done)
+      : loop_(loop),
+        socket_(Descriptor(descriptor)),
         session_(std::move(session)),
         enough_(std::move(enough)),
         on_done_(std::move(on_done)) {
-    SSL_set_fd(session_.get(), descriptor_);
+    SSL_set_fd(session_.get(), descriptor);
     deadline_ =
         loop.start_timer(timeout_us, 0, [this] { finish(fail_errno(ETIMEDOUT, "shaking hands")); });
     // Defer the start, because the caller does not have this object yet.
     begin_ = loop.start_timer(0, 0, [this] { begin(); });
   }
-  UvHandshake(const UvHandshake&) = delete;
-  UvHandshake& operator=(const UvHandshake&) = delete;
-  ~UvHandshake() override { release(); }
 
  private:
-  struct Poll {
-    uv_poll_t handle{};
-    int descriptor = -1;
-    UvHandshake* owner = nullptr;
-  };
-
   void begin() {
-    auto poll = std::make_unique<Poll>();
-    // It also makes the descriptor non-blocking.
-    if (const int code = uv_poll_init(uv_loop_, &poll->handle, descriptor_); code != 0) {
-      return finish(fail_errno(-code, "watching a new connection"));
-    }
-    poll->owner = this;
-    poll_ = poll.release();
-    poll_->handle.data = poll_;
+    const int code = socket_.attach(loop_, [this](int /*status*/) { continue_handshake(); });
+    if (code != 0) return finish(fail_errno(code, "watching a new connection"));
     continue_handshake();
   }
 
@@ -69,59 +55,36 @@ class UvHandshake final : public PendingHandshake {
       if (!cause.empty()) return finish(fail(ErrorCode::tls_failed, cause));
       return finish(fail("the connection ended during the TLS handshake"));
     }
-    uv_poll_start(&poll_->handle, why == SSL_ERROR_WANT_READ ? UV_READABLE : UV_WRITABLE,
-                  [](uv_poll_t* handle, int /*status*/, int /*events*/) {
-                    auto* poll = static_cast<Poll*>(handle->data);
-                    if (poll->owner != nullptr) poll->owner->continue_handshake();
-                  });
-  }
-
-  // Closes the socket once libuv has released its handle, unless the socket was handed over.
-  void release() {
-    begin_.reset();
-    deadline_.reset();
-    const int descriptor = std::exchange(descriptor_, -1);
-    Poll* const poll = std::exchange(poll_, nullptr);
-    if (poll == nullptr) {
-      if (descriptor >= 0) ::close(descriptor);
-      return;
-    }
-    poll->owner = nullptr;
-    poll->descriptor = descriptor;
-    uv_close(reinterpret_cast<uv_handle_t*>(&poll->handle), [](uv_handle_t* handle) {
-      auto* of = static_cast<Poll*>(handle->data);
-      if (of->descriptor >= 0) ::close(of->descriptor);
-      delete of;
-    });
+    socket_.watch(why == SSL_ERROR_WANT_READ ? UV_READABLE : UV_WRITABLE);
   }
 
   // The handler may destroy this.
   void finish(Result<TlsSession> result) {
+    begin_.reset();
+    deadline_.reset();
     HandshakeHandler on_done = std::move(on_done_);
     if (!result) {
-      release();
+      socket_.take().close();
       return on_done(std::unexpected(result.error()));
     }
-    const int descriptor = std::exchange(descriptor_, -1);
-    release();
+    const int descriptor = socket_.take().release();
     on_done(AcceptedSocket{descriptor, std::move(*result)});
   }
 
-  uv_loop_t* const uv_loop_;
-  int descriptor_;
+  Loop& loop_;
+  PolledSocket socket_;
   TlsSession session_;
   PeekEnough enough_;
   HandshakeHandler on_done_;
-  Poll* poll_ = nullptr;
   std::unique_ptr<Timer> deadline_, begin_;
 };
 
 }  // namespace
 
-std::unique_ptr<PendingHandshake> begin_handshake(Loop& loop, uv_loop_t* uv_loop, int descriptor,
-                                                  TlsSession session, uint64_t timeout_us,
-                                                  PeekEnough enough, HandshakeHandler on_done) {
-  return std::make_unique<UvHandshake>(loop, uv_loop, descriptor, std::move(session), timeout_us,
+std::unique_ptr<PendingHandshake> begin_handshake(Loop& loop, int descriptor, TlsSession session,
+                                                  uint64_t timeout_us, PeekEnough enough,
+                                                  HandshakeHandler on_done) {
+  return std::make_unique<UvHandshake>(loop, descriptor, std::move(session), timeout_us,
                                        std::move(enough), std::move(on_done));
 }
 

@@ -10,8 +10,8 @@
 
 namespace quorate::runtime {
 
-std::unique_ptr<PendingHandshake> begin_handshake(Loop& loop, uv_loop_t* uv_loop, int descriptor,
-                                                  TlsSession session, uint64_t timeout_us,
-                                                  PeekEnough enough, HandshakeHandler on_done);
+std::unique_ptr<PendingHandshake> begin_handshake(Loop& loop, int descriptor, TlsSession session,
+                                                  uint64_t timeout_us, PeekEnough enough,
+                                                  HandshakeHandler on_done);
 
 }  // namespace quorate::runtime

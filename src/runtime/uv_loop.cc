@@ -13,6 +13,7 @@
 #include <utility>
 #include <uv.h>
 
+#include "runtime/descriptor.h"
 #include "runtime/task_stack.h"
 #include "runtime/uv_connect.h"
 #include "runtime/uv_handshake.h"
@@ -300,18 +301,18 @@ class UvLoopImpl final : public UvLoop {
   std::unique_ptr<PendingConnection> connect_tcp(const std::string& host, uint16_t port,
                                                  uint64_t timeout_us,
                                                  ConnectHandler on_done) override {
-    return begin_connecting(*this, &loop_, {host, port, socket_options_.source_address}, timeout_us,
+    return begin_connecting(*this, {host, port, socket_options_.source_address}, timeout_us,
                             std::move(on_done));
   }
   std::unique_ptr<PendingPeek> peek_socket(int descriptor, PeekLimits limits, PeekEnough enough,
                                            PeekHandler on_done) override {
-    return begin_peeking(*this, &loop_, descriptor, limits, std::move(enough), std::move(on_done));
+    return begin_peeking(*this, descriptor, limits, std::move(enough), std::move(on_done));
   }
   std::unique_ptr<PendingHandshake> tls_handshake(int descriptor, TlsSession session,
                                                   uint64_t timeout_us, PeekEnough enough,
                                                   HandshakeHandler on_done) override {
-    return begin_handshake(*this, &loop_, descriptor, std::move(session), timeout_us,
-                           std::move(enough), std::move(on_done));
+    return begin_handshake(*this, descriptor, std::move(session), timeout_us, std::move(enough),
+                           std::move(on_done));
   }
   Status on_signal(int signal, Task task) override {
     auto* owned = new OwnedHandle<uv_signal_t>;
@@ -376,26 +377,23 @@ thread_local const UvLoopImpl* UvLoopImpl::running_here = nullptr;
 
 Result<int> bind_socket(const addrinfo& address, int backlog, uint32_t mark,
                         const std::string& where) {
-  const int descriptor =
-      socket(address.ai_family, address.ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (descriptor < 0) return fail_errno(errno, "Creating server TCP listening socket " + where);
+  Descriptor owned(
+      socket(address.ai_family, address.ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const int descriptor = owned.number();
+  if (!owned.valid()) return fail_errno(errno, "Creating server TCP listening socket " + where);
   const int on = 1;
   setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (address.ai_family == AF_INET6) {
     setsockopt(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
   }
   if (mark != 0 && setsockopt(descriptor, SOL_SOCKET, SO_MARK, &mark, sizeof mark) != 0) {
-    const int code = errno;
-    ::close(descriptor);
-    return fail_errno(code, "Marking the socket " + where + ", which needs CAP_NET_ADMIN");
+    return fail_errno(errno, "Marking the socket " + where + ", which needs CAP_NET_ADMIN");
   }
   if (bind(descriptor, address.ai_addr, address.ai_addrlen) != 0 ||
       listen(descriptor, backlog) != 0) {
-    const int code = errno;
-    ::close(descriptor);
-    return fail_errno(code, "Creating server TCP listening socket " + where + ": bind");
+    return fail_errno(errno, "Creating server TCP listening socket " + where + ": bind");
   }
-  return descriptor;
+  return owned.release();
 }
 
 Result<std::unique_ptr<Listener>> UvLoopImpl::listen_tcp(const std::string& host, uint16_t port,
@@ -439,25 +437,18 @@ Result<std::unique_ptr<Listener>> UvLoopImpl::listen_unix(const std::string& pat
                                                           AcceptHandler on_accept) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) {
-    return fail_errno(ENAMETOOLONG, "Creating Unix socket " + path);
-  }
+  const std::string what = "Creating Unix socket " + path;
+  if (path.size() >= sizeof address.sun_path) return fail_errno(ENAMETOOLONG, what);
   path.copy(address.sun_path, path.size());
-  const int descriptor = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (descriptor < 0) return fail_errno(errno, "Creating Unix socket " + path);
+  Descriptor descriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!descriptor.valid()) return fail_errno(errno, what);
   unlink(path.c_str());
-  Status status;
-  if (bind(descriptor, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
-    status = fail_errno(errno, "Creating Unix socket " + path);
+  if (bind(descriptor.number(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
+    return fail_errno(errno, what);
   // The permissions are set before listen(), so no client can connect under the default ones.
-  if (status) status = set_access(path, access);
-  if (status && listen(descriptor, backlog) != 0)
-    status = fail_errno(errno, "Creating Unix socket " + path);
-  if (!status) {
-    ::close(descriptor);
-    return std::unexpected(status.error());
-  }
-  return std::make_unique<UvListener>(&loop_, descriptor, std::move(on_accept));
+  if (const Status set = set_access(path, access); !set) return std::unexpected(set.error());
+  if (listen(descriptor.number(), backlog) != 0) return fail_errno(errno, what);
+  return std::make_unique<UvListener>(&loop_, descriptor.release(), std::move(on_accept));
 }
 
 }  // namespace

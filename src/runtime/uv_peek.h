@@ -10,8 +10,7 @@
 
 namespace quorate::runtime {
 
-std::unique_ptr<PendingPeek> begin_peeking(Loop& loop, uv_loop_t* uv_loop, int descriptor,
-                                           PeekLimits limits, PeekEnough enough,
-                                           PeekHandler on_done);
+std::unique_ptr<PendingPeek> begin_peeking(Loop& loop, int descriptor, PeekLimits limits,
+                                           PeekEnough enough, PeekHandler on_done);
 
 }  // namespace quorate::runtime

@@ -12,12 +12,12 @@
 namespace quorate::runtime {
 namespace {
 
-class Xoshiro256 {
+class Xoshiro256 : public Random {
  public:
   // REQUIRES: not all zero.
   explicit Xoshiro256(const std::array<uint64_t, 4>& state) : state_(state) {}
 
-  uint64_t next() {
+  uint64_t next() final {
     const uint64_t result = std::rotl(state_[1] * 5, 7) * 9;
     const uint64_t shifted = state_[1] << 17;
     state_[2] ^= state_[0];
@@ -27,6 +27,15 @@ class Xoshiro256 {
     state_[2] ^= shifted;
     state_[3] = std::rotl(state_[3], 45);
     return result;
+  }
+
+  void fill(std::span<unsigned char> bytes) override {
+    uint64_t word = 0;
+    for (size_t i = 0; i < bytes.size(); ++i) {
+      if (i % sizeof(word) == 0) word = next();
+      bytes[i] = static_cast<unsigned char>(word);  // lowest byte first, on every machine
+      word >>= 8;
+    }
   }
 
  private:
@@ -39,12 +48,6 @@ uint64_t splitmix64(uint64_t& state) {
   mixed = (mixed ^ (mixed >> 30)) * 0xbf58476d1ce4e5b9;
   mixed = (mixed ^ (mixed >> 27)) * 0x94d049bb133111eb;
   return mixed ^ (mixed >> 31);
-}
-
-Xoshiro256 seeded_generator(uint64_t seed) {
-  std::array<uint64_t, 4> state{};
-  for (uint64_t& word : state) word = splitmix64(seed);
-  return Xoshiro256(state);
 }
 
 // Aborts on failure, because a node must not continue with a guessable identity or secret.
@@ -60,46 +63,24 @@ void fill_from_system(std::span<unsigned char> bytes) {
   }
 }
 
-Xoshiro256 generator_from_system() {
-  std::array<uint64_t, 4> state{};
-  fill_from_system({reinterpret_cast<unsigned char*>(state.data()), sizeof(state)});
-  return Xoshiro256(state);
-}
-
-class SystemRandom final : public Random {
+class SystemRandom final : public Xoshiro256 {
  public:
-  uint64_t next() override { return generator_.next(); }
+  using Xoshiro256::Xoshiro256;
   void fill(std::span<unsigned char> bytes) override { fill_from_system(bytes); }
-
- private:
-  Xoshiro256 generator_ = generator_from_system();
-};
-
-class SeededRandom final : public Random {
- public:
-  explicit SeededRandom(uint64_t seed) : generator_(seeded_generator(seed)) {}
-
-  uint64_t next() override { return generator_.next(); }
-
-  void fill(std::span<unsigned char> bytes) override {
-    uint64_t word = 0;
-    for (size_t i = 0; i < bytes.size(); ++i) {
-      if (i % sizeof(word) == 0) word = next();
-      bytes[i] = static_cast<unsigned char>(word);  // lowest byte first, on every machine
-      word >>= 8;
-    }
-  }
-
- private:
-  Xoshiro256 generator_;
 };
 
 }  // namespace
 
-std::unique_ptr<Random> make_system_random() { return std::make_unique<SystemRandom>(); }
+std::unique_ptr<Random> make_system_random() {
+  std::array<uint64_t, 4> state{};
+  fill_from_system({reinterpret_cast<unsigned char*>(state.data()), sizeof(state)});
+  return std::make_unique<SystemRandom>(state);
+}
 
 std::unique_ptr<Random> make_seeded_random(uint64_t seed) {
-  return std::make_unique<SeededRandom>(seed);
+  std::array<uint64_t, 4> state{};
+  for (uint64_t& word : state) word = splitmix64(seed);
+  return std::make_unique<Xoshiro256>(state);
 }
 
 }  // namespace quorate::runtime

@@ -9,6 +9,7 @@
 #include "quorate/acl/acl_user.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -44,8 +45,7 @@ runtime::Result<cluster::SharedTexts> read_users(std::string_view lines, const s
                                                  bool all_channels, const CommandTable& commands) {
   cluster::SharedTexts users;
   for (size_t number = 1; !lines.empty(); ++number) {
-    const std::string_view line = lines.substr(0, lines.find('\n'));
-    lines.remove_prefix(std::min(lines.size(), line.size() + 1));
+    const std::string_view line = runtime::next_word(lines, '\n');
     const auto words = rules_in(line);
     if (words.empty() || words[0].starts_with('#')) continue;
     const std::string place = file + ":" + std::to_string(number);

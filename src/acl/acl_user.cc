@@ -7,6 +7,7 @@
 #include "quorate/acl/acl_text.h"
 #include "quorate/object/hex.h"
 #include "quorate/runtime/digest.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -88,8 +89,7 @@ runtime::Status AclUser::apply(std::string_view rule, const CommandTable& comman
 runtime::Status AclUser::add_selector(std::string_view rules, const CommandTable& commands) {
   AclSelector selector(all_channels_);
   while (!rules.empty()) {
-    const std::string_view rule = rules.substr(0, rules.find(' '));
-    rules.remove_prefix(std::min(rules.size(), rule.size() + 1));
+    const std::string_view rule = runtime::next_word(rules);
     if (rule.empty()) continue;
     if (auto status = selector.apply(rule, commands); !status) return status;
   }

@@ -6,6 +6,7 @@
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/runtime/words.h"
 #include "quorate/storage/store/removal/cache_budget.h"
 
 namespace quorate::redis {
@@ -53,18 +54,15 @@ bool WatchVersion::holds(ShardEnv& env, const object::Key& key) const {
 }
 
 std::optional<WatchVersion> WatchVersion::parse(std::string_view text) {
-  std::array<uint64_t, 3> fields{};
-  size_t count = 0;
-  for (uint64_t& field : fields) {
-    const auto [end, error] = std::from_chars(text.begin(), text.end(), field);
-    if (error != std::errc()) return std::nullopt;
-    text = {end, text.end()};
-    if (++count == fields.size() || !text.starts_with('@')) break;
-    text.remove_prefix(1);
-  }
-  if (!text.empty() || count == 2) return std::nullopt;
-  WatchVersion version{fields[0]};
-  if (count != 1) version.moment = {fields[1], fields[2]};
+  const bool has_moment = text.contains('@');
+  const auto first = runtime::number_in(runtime::next_word(text, '@'));
+  if (!first) return std::nullopt;
+  WatchVersion version{*first};
+  if (!has_moment) return version;
+  const auto time = runtime::number_in(runtime::next_word(text, '@'));
+  const auto clock = runtime::number_in(text);
+  if (!time || !clock) return std::nullopt;
+  version.moment = {*time, *clock};
   return version;
 }
 

@@ -16,6 +16,7 @@
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/runtime/utc_time.h"
+#include "quorate/runtime/words.h"
 
 #include "runtime/tls_errors.h"
 
@@ -29,26 +30,20 @@ struct TlsContextsBySide {
 namespace {
 
 struct Protocol {
-  std::string_view name;
-  int version;
+  std::string_view name;  // in lower case
+  uint64_t disabling_option;
 };
-constexpr std::array<Protocol, 4> kProtocols{{{"TLSv1", TLS1_VERSION},
-                                              {"TLSv1.1", TLS1_1_VERSION},
-                                              {"TLSv1.2", TLS1_2_VERSION},
-                                              {"TLSv1.3", TLS1_3_VERSION}}};
-
-bool same_name(std::string_view one, std::string_view other) {
-  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
-  return std::ranges::equal(one, other, {}, lower, lower);
-}
+constexpr std::array<Protocol, 4> kProtocols{{{"tlsv1", SSL_OP_NO_TLSv1},
+                                              {"tlsv1.1", SSL_OP_NO_TLSv1_1},
+                                              {"tlsv1.2", SSL_OP_NO_TLSv1_2},
+                                              {"tlsv1.3", SSL_OP_NO_TLSv1_3}}};
 
 Status set_protocols(SSL_CTX* context, const std::string& names) {
   std::array<bool, kProtocols.size()> wanted{false, false, true, true};
   if (!names.empty()) wanted.fill(false);
   std::istringstream words(names);
   for (std::string word; words >> word;) {
-    const auto is_it = [&](const Protocol& of) { return same_name(of.name, word); };
-    const auto at = std::ranges::find_if(kProtocols, is_it);
+    const auto at = std::ranges::find(kProtocols, lower_case(word), &Protocol::name);
     if (at == kProtocols.end()) {
       return fail(
           "Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', "
@@ -56,10 +51,8 @@ Status set_protocols(SSL_CTX* context, const std::string& names) {
     }
     wanted[static_cast<size_t>(at - kProtocols.begin())] = true;
   }
-  constexpr std::array<uint64_t, kProtocols.size()> kWithout{SSL_OP_NO_TLSv1, SSL_OP_NO_TLSv1_1,
-                                                             SSL_OP_NO_TLSv1_2, SSL_OP_NO_TLSv1_3};
   for (size_t i = 0; i < wanted.size(); ++i) {
-    if (!wanted[i]) SSL_CTX_set_options(context, kWithout[i]);
+    if (!wanted[i]) SSL_CTX_set_options(context, kProtocols[i].disabling_option);
   }
   const bool old = wanted[0] || wanted[1];
   SSL_CTX_set_min_proto_version(context, old ? TLS1_VERSION : TLS1_2_VERSION);

@@ -19,8 +19,7 @@ struct Shebang {
 runtime::Result<Bits> parse_flags(std::string_view names) {
   Bits flags = 0;
   while (!names.empty()) {
-    const std::string_view name = names.substr(0, names.find(','));
-    names.remove_prefix(std::min(names.size(), name.size() + 1));
+    const std::string_view name = runtime::next_word(names, ',');
     const auto* const flag = std::ranges::find(kScriptFlags, name, &NamedBit::name);
     if (flag == std::end(kScriptFlags)) {
       return runtime::fail("ERR Unexpected flag in script shebang: " + std::string(name));
@@ -38,8 +37,7 @@ runtime::Result<Shebang> parse_shebang(std::string_view text) {
   std::string_view words = text.substr(2, end - 2);
   bool first = true;
   while (!words.empty()) {
-    const std::string_view word = words.substr(0, words.find(' '));
-    words.remove_prefix(std::min(words.size(), word.size() + 1));
+    const std::string_view word = runtime::next_word(words);
     if (std::exchange(first, false)) {
       if (word == "lua") continue;
       return runtime::fail("ERR Unexpected engine in script shebang: #!" + std::string(word));

@@ -47,6 +47,13 @@ inline std::string_view lua_text(lua_State* lua, int at) {
   return {text, size};
 }
 
+// Like lua_text(), but raises an error for any other type. The view is followed by a zero byte.
+inline std::string_view string_argument(lua_State* lua, int at) {
+  size_t size = 0;
+  const char* const text = luaL_checklstring(lua, at, &size);
+  return {text, size};
+}
+
 inline void push_text(lua_State* lua, std::string_view text) {
   lua_pushlstring(lua, text.data(), text.size());
 }
@@ -55,6 +62,12 @@ inline void push_text(lua_State* lua, std::string_view text) {
 inline void set_text(lua_State* lua, const char* field, std::string_view text) {
   push_text(lua, text);
   lua_setfield(lua, -2, field);
+}
+
+// Pushes a table with one field.
+inline void push_field(lua_State* lua, const char* field, std::string_view text) {
+  lua_createtable(lua, 0, 1);
+  set_text(lua, field, text);
 }
 
 // Counts the steps of a library function that may run for long, and polls the server in between.

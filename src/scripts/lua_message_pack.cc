@@ -297,12 +297,10 @@ int open_message_pack(lua_State* lua) {
   constexpr luaL_Reg kFunctions[] = {{"pack", &pack},
                                      {"unpack", &unpack_all},
                                      {"unpack_one", &unpack_one},
-                                     {"unpack_limit", &unpack_limit}};
+                                     {"unpack_limit", &unpack_limit},
+                                     {nullptr, nullptr}};
   lua_newtable(lua);
-  for (const luaL_Reg& function : kFunctions) {
-    lua_pushcfunction(lua, function.func);
-    lua_setfield(lua, -2, function.name);
-  }
+  luaL_register(lua, nullptr, kFunctions);
   return 1;
 }
 

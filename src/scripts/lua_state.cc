@@ -36,8 +36,7 @@ LuaState& state_of(lua_State* lua) {
 }
 
 int raise(lua_State* lua, const char* text) {
-  lua_createtable(lua, 0, 1);
-  set_text(lua, "err", text);
+  push_field(lua, "err", text);
   return lua_error(lua);
 }
 
@@ -53,11 +52,9 @@ int call(lua_State* lua) {
   if (!lua_istable(lua, -1)) return 1;
   lua_pushliteral(lua, "err");
   lua_rawget(lua, -2);
-  if (!lua_isnil(lua, -1)) {
-    lua_pop(lua, 1);
-    return lua_error(lua);
-  }
+  const bool has_failed = !lua_isnil(lua, -1);
   lua_pop(lua, 1);
+  if (has_failed) return lua_error(lua);
   return 1;
 }
 
@@ -146,7 +143,8 @@ constexpr luaL_Reg kRedisFunctions[] = {{"call", &call},
                                         {"replicate_commands", &return_true},
                                         {"set_repl", &return_nothing},
                                         {"breakpoint", &return_nothing},
-                                        {"debug", &return_nothing}};
+                                        {"debug", &return_nothing},
+                                        {nullptr, nullptr}};
 
 struct Number {
   const char* name;
@@ -169,10 +167,7 @@ int version_number(std::string_view version) {
 
 void push_redis(lua_State* lua, const std::string& version) {
   lua_newtable(lua);
-  for (const luaL_Reg& function : kRedisFunctions) {
-    lua_pushcfunction(lua, function.func);
-    lua_setfield(lua, -2, function.name);
-  }
+  luaL_register(lua, nullptr, kRedisFunctions);
   for (const Number& number : kRedisNumbers) {
     lua_pushinteger(lua, number.value);
     lua_setfield(lua, -2, number.name);

@@ -12,13 +12,6 @@
 namespace quorate::redis {
 namespace {
 
-// The view is followed by a zero byte.
-std::string_view string_argument(lua_State* lua, int at) {
-  size_t size = 0;
-  const char* const text = luaL_checklstring(lua, at, &size);
-  return {text, size};
-}
-
 void push_offset(lua_State* lua, size_t offset) {
   lua_pushinteger(lua, static_cast<lua_Integer>(offset));
 }
@@ -180,16 +173,12 @@ int repeat_string(lua_State* lua) {
 }  // namespace
 
 void replace_strings(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {{"find", &search_string<true>},
-                                     {"match", &search_string<false>},
-                                     {"gmatch", &iterate_matches},
-                                     {"gsub", &substitute},
-                                     {"rep", &repeat_string}};
+  constexpr luaL_Reg kFunctions[] = {
+      {"find", &search_string<true>}, {"match", &search_string<false>},
+      {"gmatch", &iterate_matches},   {"gsub", &substitute},
+      {"rep", &repeat_string},        {nullptr, nullptr}};
   lua_getglobal(lua, "string");
-  for (const luaL_Reg& function : kFunctions) {
-    lua_pushcfunction(lua, function.func);
-    lua_setfield(lua, -2, function.name);
-  }
+  luaL_register(lua, nullptr, kFunctions);
   lua_getfield(lua, -1, "gmatch");
   lua_setfield(lua, -2, "gfind");
   lua_pop(lua, 1);

@@ -134,11 +134,10 @@ void put_integer(LuaText& out, uint64_t value, size_t bytes, bool little) {
 }
 
 void pack_text_value(lua_State* lua, LuaText& out, const StructOption& option, int value) {
-  size_t size = 0;
-  const char* const text = luaL_checklstring(lua, value, &size);
-  const size_t wanted = option.bytes == 0 ? size : option.bytes;
-  luaL_argcheck(lua, size >= wanted, value, "string too short");
-  out.append({text, wanted});
+  const std::string_view text = string_argument(lua, value);
+  const size_t wanted = option.bytes == 0 ? text.size() : option.bytes;
+  luaL_argcheck(lua, text.size() >= wanted, value, "string too short");
+  out.append(text.substr(0, wanted));
   if (option.name == 's') out.push_back('\0');
 }
 
@@ -211,9 +210,7 @@ size_t text_size(lua_State* lua, char option, std::string_view rest) {
 
 int unpack_struct(lua_State* lua) {
   Format format(luaL_checkstring(lua, 1));
-  size_t size = 0;
-  const char* const text = luaL_checklstring(lua, 2, &size);
-  const std::string_view data(text, size);
+  const std::string_view data = string_argument(lua, 2);
   const lua_Integer first = luaL_optinteger(lua, 3, 1);
   luaL_argcheck(lua, first > 0, 3, "offset must be 1 or greater");
   size_t at = static_cast<size_t>(first) - 1;
@@ -221,7 +218,8 @@ int unpack_struct(lua_State* lua) {
   for (StructOption option = next_option(lua, format, at); option.name != 0;
        option = next_option(lua, format, at)) {
     at += option.padding;
-    luaL_argcheck(lua, at <= size && option.bytes <= size - at, 2, "data string too short");
+    luaL_argcheck(lua, at <= data.size() && option.bytes <= data.size() - at, 2,
+                  "data string too short");
     luaL_checkstack(lua, 2, "too many results");
     size_t bytes = option.bytes;
     if (option.name == 's' || option.name == 'c') {
@@ -259,13 +257,12 @@ int size_struct(lua_State* lua) {
 }  // namespace
 
 int open_struct(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {
-      {"pack", &pack_struct}, {"unpack", &unpack_struct}, {"size", &size_struct}};
+  constexpr luaL_Reg kFunctions[] = {{"pack", &pack_struct},
+                                     {"unpack", &unpack_struct},
+                                     {"size", &size_struct},
+                                     {nullptr, nullptr}};
   lua_newtable(lua);
-  for (const luaL_Reg& function : kFunctions) {
-    lua_pushcfunction(lua, function.func);
-    lua_setfield(lua, -2, function.name);
-  }
+  luaL_register(lua, nullptr, kFunctions);
   return 1;
 }
 

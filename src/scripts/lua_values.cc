@@ -52,11 +52,6 @@ void push_verbatim(lua_State* lua, std::string_view text) {
   lua_setfield(lua, -2, "verbatim_string");
 }
 
-void push_field(lua_State* lua, const char* field, std::string_view text) {
-  lua_createtable(lua, 0, 1);
-  set_text(lua, field, text);
-}
-
 void push_double(lua_State* lua, std::string_view text) {
   double value = 0;
   std::from_chars(text.data(), text.data() + text.size(), value);
@@ -118,23 +113,13 @@ size_t count_entries(lua_State* lua) {
   return entries;
 }
 
-void write_map(lua_State* lua, LuaReply& out) {
-  out.reply.map(count_entries(lua));
+// Writes the keys of the table at the top of the stack, and for a map also their values.
+void write_entries(lua_State* lua, LuaReply& out, bool is_map) {
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
     lua_pushvalue(lua, -2);
     write_value(lua, out);
     lua_pop(lua, 1);
-    write_value(lua, out);
-    if (out.is_too_large()) return lua_pop(lua, 2);
-  }
-}
-
-void write_set(lua_State* lua, LuaReply& out) {
-  out.reply.set(count_entries(lua));
-  for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
-    lua_pushvalue(lua, -2);
-    write_value(lua, out);
-    lua_pop(lua, 1);
+    if (is_map) write_value(lua, out);
     if (out.is_too_large()) return lua_pop(lua, 2);
   }
 }
@@ -174,9 +159,11 @@ void write_table(lua_State* lua, LuaReply& out) {
   } else if (push_own(lua, "double", LUA_TNUMBER)) {
     reply.double_(lua_tonumber(lua, -1));
   } else if (push_own(lua, "map", LUA_TTABLE)) {
-    write_map(lua, out);
+    reply.map(count_entries(lua));
+    write_entries(lua, out, true);
   } else if (push_own(lua, "set", LUA_TTABLE)) {
-    write_set(lua, out);
+    reply.set(count_entries(lua));
+    write_entries(lua, out, false);
   } else if (push_own(lua, "big_number", LUA_TSTRING)) {
     reply.big_number(without_line_ends(lua_text(lua, -1)));
   } else if (push_own(lua, "verbatim_string", LUA_TTABLE)) {

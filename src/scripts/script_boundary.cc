@@ -37,10 +37,7 @@ const char* read_call_arguments(LuaState& state, lua_State* lua,
   return "ERR the arguments of the command exceed the script's memory limit";
 }
 
-void push_call_error(lua_State* lua, std::string_view text) {
-  lua_createtable(lua, 0, 1);
-  set_text(lua, "err", text);
-}
+void push_call_error(lua_State* lua, std::string_view text) { push_field(lua, "err", text); }
 
 void write_script_outcome(LuaState& state, const LuaState::Thread& thread, const std::string& name,
                           int protocol, ReplyWriter& reply) {

@@ -1,22 +1,14 @@
 #include "quorate/acl/access_control.h"
 
+#include <array>
 #include <utility>
 
 namespace quorate::redis {
 namespace {
 
 std::string_view reason_text(AclDenial::Reason reason) {
-  switch (reason) {
-    case AclDenial::Reason::database:
-      return "database";
-    case AclDenial::Reason::key:
-      return "key";
-    case AclDenial::Reason::channel:
-      return "channel";
-    case AclDenial::Reason::command:
-      break;
-  }
-  return "command";
+  constexpr std::array<std::string_view, 4> kNames{"database", "command", "key", "channel"};
+  return kNames.at(std::to_underlying(reason));
 }
 
 std::string denial_text(const AclDenial& denial, const std::string& user, const CommandSpec& spec) {

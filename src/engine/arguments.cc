@@ -33,6 +33,14 @@ std::optional<int64_t> moment_ms(int64_t number, TimeForm form, uint64_t now_ms)
   return number;
 }
 
+std::optional<size_t> count_at_least(CommandContext& context, size_t index, int64_t least,
+                                     std::string_view error) {
+  const auto count = integer_argument(context, index, error);
+  if (count && *count >= least) return static_cast<size_t>(*count);
+  if (count) context.reply.error(error);
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::optional<int64_t> integer_argument(CommandContext& context, size_t index,
@@ -43,30 +51,21 @@ std::optional<int64_t> integer_argument(CommandContext& context, size_t index,
 }
 
 std::optional<size_t> count_argument(CommandContext& context, size_t index) {
-  constexpr std::string_view kError = "ERR value is out of range, must be positive";
-  const auto count = integer_argument(context, index, kError);
-  if (count && *count >= 0) return static_cast<size_t>(*count);
-  if (count) context.reply.error(kError);
-  return std::nullopt;
+  return count_at_least(context, index, 0, "ERR value is out of range, must be positive");
 }
 
 std::optional<size_t> key_count_argument(CommandContext& context, size_t index) {
-  constexpr std::string_view kError = "ERR numkeys should be greater than 0";
-  const auto count = integer_argument(context, index, kError);
-  if (count && *count > 0) return static_cast<size_t>(*count);
-  if (count) context.reply.error(kError);
-  return std::nullopt;
+  return count_at_least(context, index, 1, "ERR numkeys should be greater than 0");
 }
 
 std::optional<size_t> take_count_argument(CommandContext& context, size_t at) {
-  constexpr std::string_view kError = "ERR count should be greater than 0";
   const Args args = context.args;
   if (at == args.size()) return 1;
-  const bool given = at + 1 < args.size() && same_name(args[at], "COUNT");
-  const auto count = given ? integer_argument(context, at + 1, kError) : std::nullopt;
-  if (given && !count) return std::nullopt;
-  if (given && *count > 0 && at + 2 == args.size()) return static_cast<size_t>(*count);
-  context.reply.error(given && *count <= 0 ? kError : kSyntaxError);
+  if (at + 1 < args.size() && same_name(args[at], "COUNT")) {
+    const auto count = count_at_least(context, at + 1, 1, "ERR count should be greater than 0");
+    if (!count || at + 2 == args.size()) return count;
+  }
+  context.reply.error(kSyntaxError);
   return std::nullopt;
 }
 

@@ -31,159 +31,38 @@ constexpr size_t kBufferBytesMin = 64 << 10;  // the buffer size of an idle shar
 // If the next segment cannot be allocated, writes stop with at most this much space left.
 constexpr uint64_t kLowSpaceBytesMax = 4ull << 20;
 
-struct FreeDeleter {
-  void operator()(char* memory) const { std::free(memory); }
-};
+}  // namespace
 
-class SegmentedJournal final : public Journal {
- public:
-  SegmentedJournal(runtime::FileSystem& files, runtime::Loop& loop, runtime::Executor& sync_thread,
-                   Options options, Segment first)
-      : files_(files),
-        loop_(loop),
-        sync_thread_(sync_thread),
-        options_(std::move(options)),
-        checksum_seed_(batch_checksum_seed(options_.generation, options_.shard)),
-        next_start_(first.start + first.capacity) {
-    segments_.push_back(std::move(first));
-    resize_buffer(kBufferBytesMin);
-    tick_ = loop_.start_timer(kTickUs, kTickUs, [this] { tick(); });
-  }
+Journal::Journal(runtime::FileSystem& files, runtime::Loop& loop, runtime::Executor& sync_thread,
+                 Options options, Segment first)
+    : files_(files),
+      loop_(loop),
+      sync_thread_(sync_thread),
+      options_(std::move(options)),
+      checksum_seed_(batch_checksum_seed(options_.generation, options_.shard)),
+      next_start_(first.start + first.capacity) {
+  segments_.push_back(std::move(first));
+  resize_buffer(kBufferBytesMin);
+  tick_ = loop_.start_timer(kTickUs, kTickUs, [this] { tick(); });
+}
 
-  uint64_t end_position() const override {
-    return pending_bytes() == 0 ? written_ : written_ + kBatchHeaderBytes + pending_bytes();
-  }
-  uint64_t written_position() const override { return written_; }
-  uint64_t synced_position() const override { return synced_; }
-
-  void make_room(uint64_t bytes) override;
-  Status write_batch() override;
-  void on_synced(std::function<void()> callback) override { on_synced_ = std::move(callback); }
-  void on_failed(std::function<void()> callback) override { on_failed_ = std::move(callback); }
-  void request_sync() override;
-  uint32_t version() const override { return options_.version; }
-  void raise_version(uint32_t version) override {
-    options_.version = std::max(options_.version, version);
-  }
-  bool has_failed_sync() const override { return sync_error_.has_value(); }
-  bool accepts_writes() const override { return blocked_reason_.empty(); }
-  const std::string& blocked_reason() const override { return blocked_reason_; }
-  void set_policy(SyncPolicy policy) override;
-  void limit_segment_bytes(uint64_t bytes) override { options_.segment_bytes_max = bytes; }
-  void remove_before(uint64_t position) override;
-  Status restart(uint64_t covered_position) override;
-  Statistics statistics() const override;
-  uint64_t file_bytes() const override;
-
- private:
-  struct SyncOutcome {
-    uint64_t target = 0;
-    uint64_t began_us = 0;
-    std::optional<Error> error;
-  };
-  struct RemovalOutcome {
-    size_t removed = 0;
-    std::optional<Error> error;
-  };
-
-  void grow(size_t bytes_max) override;
-  size_t pending_bytes() const {
-    return static_cast<size_t>(cursor_ - buffer_.get()) - kBatchHeaderBytes;
-  }
-  size_t buffer_bytes() const { return static_cast<size_t>(limit_ - buffer_.get()); }
-  void resize_buffer(size_t bytes);
-  void shrink_buffer();
-
-  Segment& current() { return segments_.back(); }
-  uint64_t room_in(const Segment& segment) const {
-    return segment.version == options_.version ? segment.room() : 0;
-  }
-  uint64_t room() const { return current_write_failed_ ? 0 : room_in(segments_.back()); }
-  uint64_t low_space_bytes() const {
-    return std::min(segments_.back().capacity / 8, kLowSpaceBytesMax);
-  }
-  bool space_is_low() const;
-  void update_blocked();
-
-  Status write_pending();
-  Status roll(uint64_t batch_bytes);
-  Status allocate_now(uint64_t batch_bytes);
-  void adopt(Segment segment);
-  void retire(Segment segment);
-  void abandon(const SegmentName& name);
-
-  SegmentHeader next_header();
-  uint64_t segment_file_bytes(uint64_t batch_bytes) const {
-    return std::max(std::min(options_.segment_bytes, options_.segment_bytes_max),
-                    kSegmentHeaderBytes + batch_bytes);
-  }
-  void request_allocation();
-  void finish_allocation(Result<Segment> made, bool fresh_start);
-  void note_allocation_error(const Error& error);
-  void finish_restart(Segment segment);
-
-  void maybe_start_sync();
-  void finish_sync(SyncOutcome outcome);
-  void maybe_start_removal();
-  void finish_removal(RemovalOutcome outcome);
-  void tick();
-
-  // Runs `job` on the sync thread, then `done` with its result here, unless the journal is gone by
-  // then.
-  template <class Job, class Done>
-  void run_on_sync_thread(Job job, Done done) {
-    sync_thread_.post([&loop = loop_, alive = std::weak_ptr<void>(alive_), job = std::move(job),
-                       done = std::move(done)]() mutable {
-      auto outcome = job();
-      loop.post([alive = std::move(alive), done = std::move(done),
-                 outcome = std::move(outcome)]() mutable {
-        if (!alive.expired()) done(std::move(outcome));
-      });
-    });
-  }
-
-  runtime::FileSystem& files_;
-  runtime::Loop& loop_;
-  runtime::Executor& sync_thread_;
-  Options options_;
-  const uint32_t checksum_seed_;
-  std::shared_ptr<void> alive_ = std::make_shared<char>();  // expires when the journal is destroyed
-  std::unique_ptr<runtime::Timer> tick_;
-
-  // Space for the batch header, followed by the pending records.
-  std::unique_ptr<char, FreeDeleter> buffer_;
-  size_t largest_batch_ = 0;  // since the last tick
-
-  std::deque<Segment> segments_;       // oldest first; the last one is written to
-  bool current_write_failed_ = false;  // a write to it has failed
-  std::optional<Segment> next_;
-  uint64_t next_start_;        // lower positions were used by earlier allocation attempts
-  uint64_t wanted_bytes_ = 0;  // the size of the pending batch; may exceed a segment
-  bool allocating_ = false;
-  std::optional<Error> allocation_error_;  // from the last attempt
-  bool lacks_room_ = false;                // make_room() has failed since that attempt
-
-  uint64_t written_ = 0;
-  uint64_t synced_ = 0;
-  uint64_t needed_ = 0;       // a checkpoint covers everything below this position
-  uint64_t sync_wanted_ = 0;  // the highest position for which a sync was requested
-  bool syncing_ = false;
-  std::optional<Error> write_error_;  // why the pending batch could not be written
-  std::optional<Error> sync_error_;   // set from a failed sync until the restart is complete
-  bool restarting_ = false;
-  std::string blocked_reason_;
-
-  std::deque<std::string> pending_removals_;  // paths to remove, oldest first
-  bool removing_ = false;
-
-  std::function<void()> on_synced_;
-  std::function<void()> on_failed_;
-  Statistics statistics_;
-};
+// Runs `job` on the sync thread, then `done` with its result here, unless the journal is gone by
+// then.
+template <class Job, class Done>
+void Journal::run_on_sync_thread(Job job, Done done) {
+  sync_thread_.post([&loop = loop_, alive = std::weak_ptr<void>(alive_), job = std::move(job),
+                     done = std::move(done)]() mutable {
+    auto outcome = job();
+    loop.post(
+        [alive = std::move(alive), done = std::move(done), outcome = std::move(outcome)]() mutable {
+          if (!alive.expired()) done(std::move(outcome));
+        });
+  });
+}
 
 // ---- the batch buffer
 
-void SegmentedJournal::resize_buffer(size_t bytes) {
+void Journal::resize_buffer(size_t bytes) {
   const size_t used = buffer_ ? kBatchHeaderBytes + pending_bytes() : kBatchHeaderBytes;
   QUORATE_ASSERT(bytes >= used);
   char* const memory = static_cast<char*>(std::realloc(buffer_.get(), bytes));
@@ -194,13 +73,13 @@ void SegmentedJournal::resize_buffer(size_t bytes) {
   limit_ = memory + bytes;
 }
 
-void SegmentedJournal::grow(size_t bytes_max) {
+void Journal::grow(size_t bytes_max) {
   const size_t needed = static_cast<size_t>(cursor_ - buffer_.get()) + bytes_max;
   resize_buffer(std::max(needed, buffer_bytes() * 2));
 }
 
 // Runs once a second, and releases the memory that an unusually large batch has left in the buffer.
-void SegmentedJournal::shrink_buffer() {
+void Journal::shrink_buffer() {
   const size_t fitting = std::max(kBufferBytesMin, 2 * std::max(largest_batch_, pending_bytes()));
   if (buffer_bytes() > 2 * fitting) resize_buffer(fitting);
   largest_batch_ = 0;
@@ -208,9 +87,13 @@ void SegmentedJournal::shrink_buffer() {
 
 // ---- writing
 
+uint64_t Journal::low_space_bytes() const {
+  return std::min(segments_.back().capacity / 8, kLowSpaceBytesMax);
+}
+
 // The margin is for records that are longer than their requests. It is less than low_space_bytes(),
 // so that a journal without room for a small request remains blocked after its turn.
-void SegmentedJournal::make_room(uint64_t bytes) {
+void Journal::make_room(uint64_t bytes) {
   const uint64_t batch_bytes = kBatchHeaderBytes + pending_bytes() + bytes + low_space_bytes() / 2;
   if (batch_bytes <= room() || (next_ && batch_bytes <= room_in(*next_))) [[likely]]
     return;
@@ -220,7 +103,7 @@ void SegmentedJournal::make_room(uint64_t bytes) {
   update_blocked();
 }
 
-Status SegmentedJournal::write_batch() {
+Status Journal::write_batch() {
   if (pending_bytes() == 0) return {};
   if (sync_error_) return std::unexpected(Error{sync_error_->errno_value, blocked_reason_});
   Status written = write_pending();
@@ -235,7 +118,7 @@ Status SegmentedJournal::write_batch() {
 }
 
 // Tries the current segment and, if it is full or the write fails, tries once more in the next.
-Status SegmentedJournal::write_pending() {
+Status Journal::write_pending() {
   const uint64_t batch_bytes = kBatchHeaderBytes + pending_bytes();
   for (bool last_try = false;; last_try = true) {
     if (room() < batch_bytes) {
@@ -274,7 +157,7 @@ Status SegmentedJournal::write_pending() {
 }
 
 // Makes the next segment the current one.
-Status SegmentedJournal::roll(uint64_t batch_bytes) {
+Status Journal::roll(uint64_t batch_bytes) {
   wanted_bytes_ = batch_bytes;
   if (next_ && room_in(*next_) < batch_bytes) {
     retire(*std::move(next_));
@@ -288,7 +171,7 @@ Status SegmentedJournal::roll(uint64_t batch_bytes) {
 }
 
 // Replaces the next segment, on the shard's thread.
-Status SegmentedJournal::allocate_now(uint64_t batch_bytes) {
+Status Journal::allocate_now(uint64_t batch_bytes) {
   // After a failure, only the background timer retries, so a full disk does not slow every turn.
   if (allocation_error_) return std::unexpected(*allocation_error_);
   const SegmentHeader header = next_header();
@@ -303,7 +186,7 @@ Status SegmentedJournal::allocate_now(uint64_t batch_bytes) {
   return {};
 }
 
-void SegmentedJournal::adopt(Segment segment) {
+void Journal::adopt(Segment segment) {
   if (current().end == current().start) {
     retire(std::move(current()));
     segments_.pop_back();
@@ -312,7 +195,7 @@ void SegmentedJournal::adopt(Segment segment) {
   current_write_failed_ = false;
 }
 
-void SegmentedJournal::retire(Segment segment) {
+void Journal::retire(Segment segment) {
   pending_removals_.push_back(std::move(segment.path));
   maybe_start_removal();
 }
@@ -320,16 +203,16 @@ void SegmentedJournal::retire(Segment segment) {
 // Schedules the removal of a segment whose creation failed, in case a partial file remains.
 // Recovery skips such an empty segment only while its neighbours exist, so it must be removed
 // first.
-void SegmentedJournal::abandon(const SegmentName& name) {
+void Journal::abandon(const SegmentName& name) {
   pending_removals_.push_back(options_.directory + "/" + format_segment_name(name));
   maybe_start_removal();
 }
 
-bool SegmentedJournal::space_is_low() const {
+bool Journal::space_is_low() const {
   return allocation_error_ && (lacks_room_ || (!next_ && room() < low_space_bytes()));
 }
 
-void SegmentedJournal::update_blocked() {
+void Journal::update_blocked() {
   if (sync_error_) {
     blocked_reason_ = "the journal could not be synced: " + sync_error_->message;
   } else if (write_error_) {
@@ -343,7 +226,12 @@ void SegmentedJournal::update_blocked() {
 
 // ---- allocation
 
-SegmentHeader SegmentedJournal::next_header() {
+uint64_t Journal::segment_file_bytes(uint64_t batch_bytes) const {
+  return std::max(std::min(options_.segment_bytes, options_.segment_bytes_max),
+                  kSegmentHeaderBytes + batch_bytes);
+}
+
+SegmentHeader Journal::next_header() {
   // Each attempt gets its own start position, and thus its own file name, so an attempt that
   // finishes late on the sync thread cannot collide with another.
   // It lies beyond the segments that may be written, or recovery could take the file of a failed
@@ -359,7 +247,7 @@ SegmentHeader SegmentedJournal::next_header() {
   return header;
 }
 
-void SegmentedJournal::request_allocation() {
+void Journal::request_allocation() {
   if (allocating_) return;
   allocating_ = true;
   SegmentHeader header = next_header();
@@ -374,7 +262,7 @@ void SegmentedJournal::request_allocation() {
                      });
 }
 
-void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start) {
+void Journal::finish_allocation(Result<Segment> made, bool fresh_start) {
   allocating_ = lacks_room_ = false;
   if (!made) {
     note_allocation_error(made.error());
@@ -393,7 +281,7 @@ void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start)
 }
 
 // Logs only the first of consecutive failures.
-void SegmentedJournal::note_allocation_error(const Error& error) {
+void Journal::note_allocation_error(const Error& error) {
   if (!allocation_error_)
     spdlog::warn("journal: cannot allocate the next segment: {}", error.message);
   allocation_error_ = error;
@@ -401,17 +289,17 @@ void SegmentedJournal::note_allocation_error(const Error& error) {
 
 // ---- syncing
 
-void SegmentedJournal::request_sync() {
+void Journal::request_sync() {
   sync_wanted_ = written_;
   maybe_start_sync();
 }
 
-void SegmentedJournal::set_policy(SyncPolicy policy) {
+void Journal::set_policy(SyncPolicy policy) {
   options_.policy = policy;
   if (policy == SyncPolicy::always) request_sync();
 }
 
-void SegmentedJournal::maybe_start_sync() {
+void Journal::maybe_start_sync() {
   if (syncing_ || sync_error_ || sync_wanted_ <= synced_) return;
   syncing_ = true;
   std::vector<std::shared_ptr<runtime::File>> unsynced;
@@ -432,7 +320,7 @@ void SegmentedJournal::maybe_start_sync() {
       [this](SyncOutcome outcome) { finish_sync(std::move(outcome)); });
 }
 
-void SegmentedJournal::finish_sync(SyncOutcome outcome) {
+void Journal::finish_sync(SyncOutcome outcome) {
   syncing_ = false;
   if (outcome.error) {
     ++statistics_.sync_failures;
@@ -453,7 +341,7 @@ void SegmentedJournal::finish_sync(SyncOutcome outcome) {
   if (on_synced_) on_synced_();
 }
 
-Status SegmentedJournal::restart(uint64_t covered_position) {
+Status Journal::restart(uint64_t covered_position) {
   if (!sync_error_) return {};
   if (covered_position < written_) {
     return runtime::fail(
@@ -465,7 +353,7 @@ Status SegmentedJournal::restart(uint64_t covered_position) {
 }
 
 // The new segment's header is already durable, and marks all earlier segments as obsolete.
-void SegmentedJournal::finish_restart(Segment segment) {
+void Journal::finish_restart(Segment segment) {
   if (next_) retire(*std::exchange(next_, std::nullopt));
   needed_ = segment.start;
   // Pending records must not count as synced: their end_position() is beyond written_, and the
@@ -482,7 +370,7 @@ void SegmentedJournal::finish_restart(Segment segment) {
 
 // ---- removal
 
-void SegmentedJournal::remove_before(uint64_t position) {
+void Journal::remove_before(uint64_t position) {
   needed_ = std::max(needed_, position);
   while (segments_.size() > 1 && segments_.front().end <= position) {
     pending_removals_.push_back(std::move(segments_.front().path));
@@ -491,7 +379,7 @@ void SegmentedJournal::remove_before(uint64_t position) {
   maybe_start_removal();
 }
 
-void SegmentedJournal::maybe_start_removal() {
+void Journal::maybe_start_removal() {
   if (removing_ || pending_removals_.empty()) return;
   removing_ = true;
   run_on_sync_thread(
@@ -514,7 +402,7 @@ void SegmentedJournal::maybe_start_removal() {
       [this](RemovalOutcome outcome) { finish_removal(std::move(outcome)); });
 }
 
-void SegmentedJournal::finish_removal(RemovalOutcome outcome) {
+void Journal::finish_removal(RemovalOutcome outcome) {
   removing_ = false;
   pending_removals_.erase(pending_removals_.begin(),
                           pending_removals_.begin() + static_cast<ptrdiff_t>(outcome.removed));
@@ -527,27 +415,25 @@ void SegmentedJournal::finish_removal(RemovalOutcome outcome) {
 
 // ---- once a second
 
-void SegmentedJournal::tick() {
+void Journal::tick() {
   if (options_.policy == SyncPolicy::everysec) request_sync();
   if (allocation_error_) request_allocation();
   maybe_start_removal();
   shrink_buffer();
 }
 
-Journal::Statistics SegmentedJournal::statistics() const {
+Journal::Statistics Journal::statistics() const {
   Statistics statistics = statistics_;
   statistics.segments = segments_.size() + (next_ ? 1 : 0);
   statistics.memory_bytes = buffer_bytes();
   return statistics;
 }
 
-uint64_t SegmentedJournal::file_bytes() const {
+uint64_t Journal::file_bytes() const {
   uint64_t bytes = next_ ? next_->capacity : 0;
   for (const Segment& segment : segments_) bytes += segment.capacity;
   return bytes;
 }
-
-}  // namespace
 
 Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runtime::Loop& loop,
                                                runtime::Executor& sync_thread, Options options) {
@@ -565,8 +451,7 @@ Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runti
     first = create_segment(files, options.directory, header, bytes);
   }
   if (!first) return std::unexpected(std::move(first.error()));
-  return std::make_unique<SegmentedJournal>(files, loop, sync_thread, std::move(options),
-                                            *std::move(first));
+  return std::make_unique<Journal>(files, loop, sync_thread, std::move(options), *std::move(first));
 }
 
 }  // namespace quorate::storage

@@ -22,7 +22,6 @@
 namespace quorate::storage {
 
 inline constexpr size_t kSegmentHeaderBytes = 64;
-inline constexpr size_t kBatchHeaderBytes = 40;
 // Versions 5 to 10 were released and are read without conversion. Version 10 has no records of
 // elections, 9 also has no composite types,
 // 8 also has no metadata of writes that may conflict, 7 also has no ranges or segment rows, 6 also
@@ -90,18 +89,6 @@ std::optional<BatchHeader> parse_batch_header(std::string_view bytes);
 bool batch_is_intact(std::string_view batch, uint32_t checksum_seed);
 // Returns the offset of the next batch magic at or after `from`, or npos.
 size_t find_batch_magic(std::string_view bytes, size_t from);
-
-// A segment that is open for writing.
-struct Segment {
-  uint64_t start = 0;
-  uint64_t capacity = 0;  // how many bytes of batches fit in the file
-  uint64_t end = 0;       // the position after the last batch written
-  uint32_t version = 0;
-  std::string path;
-  std::shared_ptr<runtime::File> file;
-
-  uint64_t room() const { return start + capacity - end; }
-};
 
 // Creates a segment of `file_bytes` whose name and header are durable. On failure, it tries to
 // remove the partial file.

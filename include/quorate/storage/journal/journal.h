@@ -37,12 +37,16 @@
 // docs/internals/storage.md.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <cstdlib>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/runtime/error.h"
@@ -52,8 +56,24 @@
 namespace quorate::storage {
 
 inline constexpr uint32_t kJournalVersion = 13;
+inline constexpr size_t kBatchHeaderBytes = 40;
 
 enum class SyncPolicy : uint8_t { always, everysec, no };
+
+struct SegmentHeader;
+struct SegmentName;
+
+// A segment that is open for writing.
+struct Segment {
+  uint64_t start = 0;
+  uint64_t capacity = 0;  // how many bytes of batches fit in the file
+  uint64_t end = 0;       // the position after the last batch written
+  uint32_t version = 0;
+  std::string path;
+  std::shared_ptr<runtime::File> file;
+
+  uint64_t room() const { return start + capacity - end; }
+};
 
 class Journal {
  public:
@@ -75,13 +95,14 @@ class Journal {
                                                         runtime::Loop& loop,
                                                         runtime::Executor& sync_thread,
                                                         Options options);
+  Journal(runtime::FileSystem& files, runtime::Loop& loop, runtime::Executor& sync_thread,
+          Options options, Segment first);
   Journal(const Journal&) = delete;
   Journal& operator=(const Journal&) = delete;
-  virtual ~Journal() = default;
 
   // Makes sure that a segment can take the pending records and about this many more bytes. If none
   // can be allocated, accepts_writes() is false until the next attempt.
-  virtual void make_room(uint64_t bytes) = 0;
+  void make_room(uint64_t bytes);
   // Returns space for a record of at most `bytes_max` bytes, valid until the next call. The caller
   // writes the record and passes its size to commit(). The journal does not interpret records.
   char* reserve(size_t bytes_max) {
@@ -96,48 +117,51 @@ class Journal {
   // The end of all committed records. They are written or synced once written_position() or
   // synced_position() reaches this position. Replay works on whole batches, so a position to replay
   // from must instead be taken from written_position() right after write_batch().
-  virtual uint64_t end_position() const = 0;
+  uint64_t end_position() const {
+    return pending_bytes() == 0 ? written_ : written_ + kBatchHeaderBytes + pending_bytes();
+  }
   // Everything below written_position() survives a crash of the process. Everything below
   // synced_position() also survives a power loss.
-  virtual uint64_t written_position() const = 0;
-  virtual uint64_t synced_position() const = 0;
+  uint64_t written_position() const { return written_; }
+  uint64_t synced_position() const { return synced_; }
 
   // Writes the records committed since the last call as one batch, if there are any. Under
   // SyncPolicy::always it also requests a sync. One sync runs at a time, and batches written
   // meanwhile share the next one. Under everysec a timer requests the syncs.
-  virtual runtime::Status write_batch() = 0;
+  runtime::Status write_batch();
 
   // Stores written_position() in `mark` after each later batch, before write_batch() returns.
   void copy_position_to(uint64_t& mark) { mark_ = &mark; }
 
   // Called on the shard's thread each time synced_position() has advanced.
-  virtual void on_synced(std::function<void()> callback) = 0;
+  void on_synced(std::function<void()> callback) { on_synced_ = std::move(callback); }
   // Called on the shard's thread when a sync has failed: see restart().
-  virtual void on_failed(std::function<void()> callback) = 0;
+  void on_failed(std::function<void()> callback) { on_failed_ = std::move(callback); }
   // Requests a sync of everything written so far, regardless of the policy.
-  virtual void request_sync() = 0;
+  void request_sync();
 
   // The format version of the segments that get the pending batch and all later ones.
-  virtual uint32_t version() const = 0;
-  virtual void raise_version(uint32_t version) = 0;
+  uint32_t version() const { return options_.version; }
+  void raise_version(uint32_t version) { options_.version = std::max(options_.version, version); }
   // Whether a sync has failed, and restart() has not completed since.
-  virtual bool has_failed_sync() const = 0;
-  virtual bool accepts_writes() const = 0;
-  virtual const std::string& blocked_reason() const = 0;  // empty when writes are accepted
-  virtual void set_policy(SyncPolicy policy) = 0;
+  bool has_failed_sync() const { return sync_error_.has_value(); }
+  bool accepts_writes() const { return blocked_reason_.empty(); }
+  // It is empty when writes are accepted.
+  const std::string& blocked_reason() const { return blocked_reason_; }
+  void set_policy(SyncPolicy policy);
   // Makes new segments no larger than this, unless a single batch needs more.
-  virtual void limit_segment_bytes(uint64_t bytes) = 0;
+  void limit_segment_bytes(uint64_t bytes) { options_.segment_bytes_max = bytes; }
 
   // Removes the segments that end at or before `position`, which a durable checkpoint covers. This
   // runs in the background; failures are logged and retried.
-  virtual void remove_before(uint64_t position) = 0;
+  void remove_before(uint64_t position);
 
   // Resumes after a failed sync, and does nothing if there was none. The caller guarantees that a
   // durable checkpoint covers everything below `covered_position`, which must be at least
   // written_position(). Once a new segment is allocated (retried every second), synced_position()
   // catches up with written_position(), the on_synced() callback runs, and writes are accepted
   // again.
-  virtual runtime::Status restart(uint64_t covered_position) = 0;
+  runtime::Status restart(uint64_t covered_position);
 
   struct Statistics {
     uint64_t batches = 0, bytes = 0, syncs = 0;
@@ -146,18 +170,105 @@ class Journal {
     uint64_t sync_failures = 0, write_failures = 0;
     uint64_t segments = 0, memory_bytes = 0;
   };
-  virtual Statistics statistics() const = 0;
+  Statistics statistics() const;
   // The size of all segments.
-  virtual uint64_t file_bytes() const = 0;
+  uint64_t file_bytes() const;
 
- protected:
-  Journal() = default;
+ private:
+  struct FreeDeleter {
+    void operator()(char* memory) const { std::free(memory); }
+  };
+  struct SyncOutcome {
+    uint64_t target = 0;
+    uint64_t began_us = 0;
+    std::optional<runtime::Error> error;
+  };
+  struct RemovalOutcome {
+    size_t removed = 0;
+    std::optional<runtime::Error> error;
+  };
+
   // Grows the buffer so that `bytes_max` more bytes fit after cursor_.
-  virtual void grow(size_t bytes_max) = 0;
+  void grow(size_t bytes_max);
+  size_t pending_bytes() const {
+    return static_cast<size_t>(cursor_ - buffer_.get()) - kBatchHeaderBytes;
+  }
+  size_t buffer_bytes() const { return static_cast<size_t>(limit_ - buffer_.get()); }
+  void resize_buffer(size_t bytes);
+  void shrink_buffer();
 
-  char* cursor_ = nullptr;  // end of the committed records
-  char* limit_ = nullptr;   // end of the batch buffer
+  Segment& current() { return segments_.back(); }
+  uint64_t room_in(const Segment& segment) const {
+    return segment.version == options_.version ? segment.room() : 0;
+  }
+  uint64_t room() const { return current_write_failed_ ? 0 : room_in(segments_.back()); }
+  uint64_t low_space_bytes() const;
+  bool space_is_low() const;
+  void update_blocked();
+
+  runtime::Status write_pending();
+  runtime::Status roll(uint64_t batch_bytes);
+  runtime::Status allocate_now(uint64_t batch_bytes);
+  void adopt(Segment segment);
+  void retire(Segment segment);
+  void abandon(const SegmentName& name);
+
+  SegmentHeader next_header();
+  uint64_t segment_file_bytes(uint64_t batch_bytes) const;
+  void request_allocation();
+  void finish_allocation(runtime::Result<Segment> made, bool fresh_start);
+  void note_allocation_error(const runtime::Error& error);
+  void finish_restart(Segment segment);
+
+  void maybe_start_sync();
+  void finish_sync(SyncOutcome outcome);
+  void maybe_start_removal();
+  void finish_removal(RemovalOutcome outcome);
+  void tick();
+  template <class Job, class Done>
+  void run_on_sync_thread(Job job, Done done);
+
+  runtime::FileSystem& files_;
+  runtime::Loop& loop_;
+  runtime::Executor& sync_thread_;
+  Options options_;
+  const uint32_t checksum_seed_;
+  std::shared_ptr<void> alive_ = std::make_shared<char>();  // expires when the journal is destroyed
+  std::unique_ptr<runtime::Timer> tick_;
+
+  // Space for the batch header, followed by the pending records.
+  std::unique_ptr<char, FreeDeleter> buffer_;
+  char* cursor_ = nullptr;    // end of the committed records
+  char* limit_ = nullptr;     // end of the batch buffer
+  size_t largest_batch_ = 0;  // since the last tick
+
+  std::deque<Segment> segments_;       // oldest first; the last one is written to
+  bool current_write_failed_ = false;  // a write to it has failed
+  std::optional<Segment> next_;
+  uint64_t next_start_;        // lower positions were used by earlier allocation attempts
+  uint64_t wanted_bytes_ = 0;  // the size of the pending batch; may exceed a segment
+  bool allocating_ = false;
+  std::optional<runtime::Error> allocation_error_;  // from the last attempt
+  bool lacks_room_ = false;                         // make_room() has failed since that attempt
+
+  uint64_t written_ = 0;
   uint64_t* mark_ = nullptr;
+  uint64_t synced_ = 0;
+  uint64_t needed_ = 0;       // a checkpoint covers everything below this position
+  uint64_t sync_wanted_ = 0;  // the highest position for which a sync was requested
+  bool syncing_ = false;
+  std::optional<runtime::Error> write_error_;  // why the pending batch could not be written
+  // It is set from a failed sync until the restart is complete.
+  std::optional<runtime::Error> sync_error_;
+  bool restarting_ = false;
+  std::string blocked_reason_;
+
+  std::deque<std::string> pending_removals_;  // paths to remove, oldest first
+  bool removing_ = false;
+
+  std::function<void()> on_synced_;
+  std::function<void()> on_failed_;
+  Statistics statistics_;
 };
 
 // A batch that recovery has read. Batches are delivered in order within each (generation, shard),

@@ -204,7 +204,7 @@ void Journal::retire(Segment segment) {
 // Recovery skips such an empty segment only while its neighbours exist, so it must be removed
 // first.
 void Journal::abandon(const SegmentName& name) {
-  pending_removals_.push_back(options_.directory + "/" + format_segment_name(name));
+  pending_removals_.push_back(segment_path(options_.directory, name));
   maybe_start_removal();
 }
 

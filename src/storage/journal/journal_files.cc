@@ -18,8 +18,7 @@ runtime::Status for_each_segment_file(runtime::FileSystem& files, const std::str
   const auto names = list_segments(files, directory);
   if (!names) return std::unexpected(names.error());
   for (const SegmentName& name : *names) {
-    const auto file =
-        files.open(directory + "/" + format_segment_name(name), runtime::OpenMode::read_write);
+    const auto file = files.open(segment_path(directory, name), runtime::OpenMode::read_write);
     if (!file) return std::unexpected(file.error());
     if (auto changed = change(**file); !changed) return changed;
   }
@@ -45,8 +44,7 @@ runtime::Status remove_empty_generations(runtime::FileSystem& files, const std::
   std::map<uint64_t, bool> is_empty;
   for (const SegmentName& name : *names) {
     bool& so_far = is_empty.try_emplace(name.generation, true).first->second;
-    so_far = so_far && name.start == 0 &&
-             is_empty_segment(files, directory + "/" + format_segment_name(name));
+    so_far = so_far && name.start == 0 && is_empty_segment(files, segment_path(directory, name));
   }
   for (const auto& [generation, has_no_batch] : is_empty) {
     if (!has_no_batch || generation == names->back().generation) continue;
@@ -81,7 +79,7 @@ runtime::Status cut_journal(runtime::FileSystem& files, const std::string& direc
   if (!names) return std::unexpected(names.error());
   for (const SegmentName& name : std::views::reverse(*names)) {
     if (name.generation != end.generation || name.shard != end.shard) continue;
-    const std::string path = directory + "/" + format_segment_name(name);
+    const std::string path = segment_path(directory, name);
     if (name.start > end.start) {
       if (auto done = files.remove(path); !done) return done;
       if (auto done = files.sync_directory(directory); !done) return done;
@@ -103,7 +101,7 @@ runtime::Status remove_journals(runtime::FileSystem& files, const std::string& d
   for (const SegmentName& name : *names) {
     if (name.generation < first) continue;
     if (name.generation >= end) break;
-    if (auto done = files.remove(directory + "/" + format_segment_name(name)); !done) return done;
+    if (auto done = files.remove(segment_path(directory, name)); !done) return done;
     if (auto done = files.sync_directory(directory); !done) return done;
   }
   return {};

@@ -185,18 +185,18 @@ Status Chain::read_header(SegmentFile& segment) {
   FileWindow window(*segment.file, segment.bytes, buffer_);
   auto bytes = window.view(0, kSegmentHeaderBytes);
   if (!bytes) return repair_ ? Status{} : unreadable(segment, bytes.error());
-  const ParsedSegmentHeader parsed = parse_segment_header(*bytes);
-  if (parsed.state == HeaderState::other_version) {
+  const auto header = parse_segment_header(*bytes);
+  if (header && !is_known_version(header->version)) {
     return runtime::fail(fmt::format(
         "journal {}: format version {} is {} than this server's {}. A dump.rdb that the release of "
         "that version saves can be loaded in an empty directory",
-        segment.path, parsed.version, parsed.version > kJournalVersion ? "newer" : "older",
+        segment.path, header->version, header->version > kJournalVersion ? "newer" : "older",
         kJournalVersion));
   }
-  segment.header_intact = parsed.state == HeaderState::intact && parsed.header.name == segment.name;
+  segment.header_intact = header && header->name == segment.name;
   if (segment.header_intact) {
-    segment.header = parsed.header;
-    synced_ = std::max(synced_, parsed.header.synced);
+    segment.header = *header;
+    synced_ = std::max(synced_, header->synced);
   }
   auto first = batch_at(window, kSegmentHeaderBytes, segment.name.start);
   if (!first) return repair_ ? Status{} : unreadable(segment, first.error());
@@ -379,7 +379,7 @@ Status Chain::scan_remainder(const SegmentFile& segment, uint64_t offset, Remain
   while (true) {
     auto bytes = window.view(offset, kMagicBytes);
     if (!bytes) return std::unexpected(std::move(bytes.error()));
-    const size_t at = find_batch_magic(*bytes, 0);
+    const size_t at = find_batch_magic(*bytes);
     if (at == std::string_view::npos) {
       if (!all_zero(*bytes)) used_end = offset + bytes->find_last_not_of('\0') + 1;
       if (bytes->size() < kMagicBytes || offset + bytes->size() >= segment.bytes) break;
@@ -418,7 +418,7 @@ Result<SegmentFile> open_segment(runtime::FileSystem& files, const std::string& 
                                  const SegmentName& name) {
   SegmentFile segment;
   segment.name = name;
-  segment.path = directory + "/" + format_segment_name(name);
+  segment.path = segment_path(directory, name);
   auto file = files.open(segment.path, runtime::OpenMode::read_write);
   if (!file) return std::unexpected(std::move(file.error()));
   segment.file = *std::move(file);
@@ -475,11 +475,11 @@ Result<bool> has_journal_of(runtime::FileSystem& files, const std::string& direc
   auto names = list_segments(files, directory);
   if (!names) return std::unexpected(std::move(names.error()));
   return std::ranges::any_of(*names, [&](const SegmentName& name) {
-    const std::string path = directory + "/" + format_segment_name(name);
-    auto file = files.open(path, runtime::OpenMode::read_only);
+    auto file = files.open(segment_path(directory, name), runtime::OpenMode::read_only);
     std::array<char, kSegmentHeaderBytes> header{};
     const auto read = file ? (*file)->read_at(0, header) : 0;
-    return read && parse_segment_header({header.data(), *read}).version == version;
+    const auto parsed = parse_segment_header({header.data(), read.value_or(0)});
+    return parsed && parsed->version == version;
   });
 }
 

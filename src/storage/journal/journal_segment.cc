@@ -31,8 +31,9 @@ constexpr size_t kVersion = 8, kShard = 12, kShards = 16, kGeneration = 24, kSta
                  kSynced = 40, kNeeded = 48, kChecksum = 60;
 }
 namespace batch_field {
-constexpr size_t kChecksum = 4, kPayloadBytes = 8, kPosition = 16, kPreviousEnd = 24, kSynced = 32;
+constexpr size_t kChecksum = 4, kHeader = 8;
 }
+static_assert(batch_field::kHeader + sizeof(BatchHeader) == kBatchHeaderBytes);
 
 template <class T>
 void store(char* at, T value) {
@@ -116,25 +117,22 @@ void encode_segment_header(const SegmentHeader& header, char* out) {
   store(out + segment_field::kChecksum, runtime::crc32c({out, segment_field::kChecksum}));
 }
 
-ParsedSegmentHeader parse_segment_header(std::string_view bytes) {
-  ParsedSegmentHeader parsed;
+std::optional<SegmentHeader> parse_segment_header(std::string_view bytes) {
   if (bytes.size() < kSegmentHeaderBytes || !bytes.starts_with(kSegmentMagic) ||
       load<uint32_t>(bytes.data() + segment_field::kChecksum) !=
           runtime::crc32c(bytes.substr(0, segment_field::kChecksum))) {
-    return parsed;
+    return std::nullopt;
   }
   const char* at = bytes.data();
-  parsed.version = load<uint32_t>(at + segment_field::kVersion);
-  const bool known = (parsed.version >= kPlainRowsVersion && parsed.version <= kJournalVersion) ||
-                     parsed.version == kSpreadDatabasesVersion;
-  parsed.state = known ? HeaderState::intact : HeaderState::other_version;
-  parsed.header.name.generation = load<uint64_t>(at + segment_field::kGeneration);
-  parsed.header.name.shard = load<uint32_t>(at + segment_field::kShard);
-  parsed.header.name.start = load<uint64_t>(at + segment_field::kStart);
-  parsed.header.shards = load<uint32_t>(at + segment_field::kShards);
-  parsed.header.synced = load<uint64_t>(at + segment_field::kSynced);
-  parsed.header.needed = load<uint64_t>(at + segment_field::kNeeded);
-  return parsed;
+  SegmentHeader header;
+  header.version = load<uint32_t>(at + segment_field::kVersion);
+  header.name.generation = load<uint64_t>(at + segment_field::kGeneration);
+  header.name.shard = load<uint32_t>(at + segment_field::kShard);
+  header.name.start = load<uint64_t>(at + segment_field::kStart);
+  header.shards = load<uint32_t>(at + segment_field::kShards);
+  header.synced = load<uint64_t>(at + segment_field::kSynced);
+  header.needed = load<uint64_t>(at + segment_field::kNeeded);
+  return header;
 }
 
 uint32_t batch_checksum_seed(uint64_t generation, uint32_t shard) {
@@ -144,22 +142,15 @@ uint32_t batch_checksum_seed(uint64_t generation, uint32_t shard) {
 
 void seal_batch(const BatchHeader& header, uint32_t checksum_seed, char* batch) {
   std::memcpy(batch, kBatchMagic.data(), kBatchMagic.size());
-  store(batch + batch_field::kPayloadBytes, header.payload_bytes);
-  store(batch + batch_field::kPosition, header.position);
-  store(batch + batch_field::kPreviousEnd, header.previous_end);
-  store(batch + batch_field::kSynced, header.synced);
-  const size_t covered = kBatchHeaderBytes - batch_field::kPayloadBytes + header.payload_bytes;
+  store(batch + batch_field::kHeader, header);
+  const size_t covered = kBatchHeaderBytes - batch_field::kHeader + header.payload_bytes;
   store(batch + batch_field::kChecksum,
-        runtime::crc32c_extend(checksum_seed, batch + batch_field::kPayloadBytes, covered));
+        runtime::crc32c_extend(checksum_seed, batch + batch_field::kHeader, covered));
 }
 
 std::optional<BatchHeader> parse_batch_header(std::string_view bytes) {
   if (bytes.size() < kBatchHeaderBytes || !bytes.starts_with(kBatchMagic)) return std::nullopt;
-  BatchHeader header;
-  header.payload_bytes = load<uint64_t>(bytes.data() + batch_field::kPayloadBytes);
-  header.position = load<uint64_t>(bytes.data() + batch_field::kPosition);
-  header.previous_end = load<uint64_t>(bytes.data() + batch_field::kPreviousEnd);
-  header.synced = load<uint64_t>(bytes.data() + batch_field::kSynced);
+  const auto header = load<BatchHeader>(bytes.data() + batch_field::kHeader);
   const uint64_t limit = std::numeric_limits<uint64_t>::max() / 4;
   if (header.payload_bytes > limit || header.position > limit) return std::nullopt;
   if (header.previous_end > header.position || header.synced > header.previous_end)
@@ -171,13 +162,11 @@ bool batch_is_intact(std::string_view batch, uint32_t checksum_seed) {
   if (runtime::mutant(runtime::Mutant::torn_tail_accepted)) return true;
   return batch.size() >= kBatchHeaderBytes &&
          load<uint32_t>(batch.data() + batch_field::kChecksum) ==
-             runtime::crc32c_extend(checksum_seed, batch.data() + batch_field::kPayloadBytes,
-                                    batch.size() - batch_field::kPayloadBytes);
+             runtime::crc32c_extend(checksum_seed, batch.data() + batch_field::kHeader,
+                                    batch.size() - batch_field::kHeader);
 }
 
-size_t find_batch_magic(std::string_view bytes, size_t from) {
-  return bytes.find(kBatchMagic, from);
-}
+size_t find_batch_magic(std::string_view bytes) { return bytes.find(kBatchMagic); }
 
 runtime::Result<Segment> create_segment(runtime::FileSystem& files, const std::string& directory,
                                         const SegmentHeader& header, uint64_t file_bytes) {
@@ -186,7 +175,7 @@ runtime::Result<Segment> create_segment(runtime::FileSystem& files, const std::s
   segment.end = header.name.start;
   segment.capacity = file_bytes - kSegmentHeaderBytes;
   segment.version = header.version;
-  segment.path = directory + "/" + format_segment_name(header.name);
+  segment.path = segment_path(directory, header.name);
   auto file = files.open(segment.path, runtime::OpenMode::create_new);
   if (!file) return std::unexpected(std::move(file.error()));
   if (auto prepared = prepare_segment(files, **file, directory, header, file_bytes); !prepared) {

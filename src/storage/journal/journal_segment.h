@@ -39,6 +39,9 @@ struct SegmentName {
 };
 
 std::string format_segment_name(const SegmentName& name);
+inline std::string segment_path(const std::string& directory, const SegmentName& name) {
+  return directory + "/" + format_segment_name(name);
+}
 // Returns nullopt for a file that is not a segment.
 std::optional<SegmentName> parse_segment_name(std::string_view file_name);
 // The directory's segments in the order of recovery: by generation, shard, start.
@@ -56,18 +59,17 @@ struct SegmentHeader {
   uint32_t version = kJournalVersion;
 };
 
-enum class HeaderState : uint8_t { intact, damaged, other_version };
-
-struct ParsedSegmentHeader {
-  HeaderState state = HeaderState::damaged;
-  uint32_t version = 0;
-  SegmentHeader header;
-};
+constexpr bool is_known_version(uint32_t version) {
+  return (version >= kPlainRowsVersion && version <= kJournalVersion) ||
+         version == kSpreadDatabasesVersion;
+}
 
 // `out` has room for kSegmentHeaderBytes.
 void encode_segment_header(const SegmentHeader& header, char* out);
-ParsedSegmentHeader parse_segment_header(std::string_view bytes);
+// Returns nothing if the header is damaged.
+std::optional<SegmentHeader> parse_segment_header(std::string_view bytes);
 
+// It is stored as it is in memory, after the magic and the checksum.
 struct BatchHeader {
   uint64_t payload_bytes = 0;
   uint64_t position = 0;
@@ -87,8 +89,8 @@ void seal_batch(const BatchHeader& header, uint32_t checksum_seed, char* batch);
 std::optional<BatchHeader> parse_batch_header(std::string_view bytes);
 // Verifies the checksum of `batch`, which includes header and payload.
 bool batch_is_intact(std::string_view batch, uint32_t checksum_seed);
-// Returns the offset of the next batch magic at or after `from`, or npos.
-size_t find_batch_magic(std::string_view bytes, size_t from);
+// Returns the offset of the first batch magic, or npos.
+size_t find_batch_magic(std::string_view bytes);
 
 // Creates a segment of `file_bytes` whose name and header are durable. On failure, it tries to
 // remove the partial file.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/value/key_context.h"
 
@@ -21,40 +22,22 @@ std::string record_name(Dictionary::Id id) {
   return std::string(kRecordPrefix) + std::to_string(id);
 }
 
-std::string encode_dictionary(const Dictionary& dictionary, bool with_keys) {
-  std::string record;
-  object::ByteWriter out(record);
-  out.varint(dictionary.id);
-  out.varint(dictionary.family.db);
-  out.byte(static_cast<uint8_t>(dictionary.family.form));
-  out.sized(dictionary.family.prefix);
-  out.sized(dictionary.bytes);
-  if (!with_keys) return record;
-  out.sized(dictionary.family.patterns);
-  out.sized(dictionary.keys.prefix);
-  out.sized(dictionary.keys.other_patterns);
-  return record;
-}
+struct DictionaryRecord {
+  Dictionary dictionary;
+  bool has_keys = true;
 
-std::shared_ptr<const Dictionary> decode_dictionary(std::string_view record) {
-  object::ByteReader in(record);
-  const uint64_t id = in.varint();
-  const uint64_t db = in.varint();
-  const auto form = static_cast<Form>(in.byte());
-  const std::string_view prefix = in.sized();
-  const std::string_view bytes = in.sized();
-  Family family{static_cast<uint16_t>(db), form, std::string(prefix)};
-  SampledKeys keys;
-  if (in.remaining() != 0) {
-    family.patterns = in.sized();
-    keys.prefix = in.sized();
-    keys.other_patterns = in.sized();
+  void fields(this auto& self, auto& io) {
+    auto& of = self.dictionary;
+    io(of.id, of.family.db, of.family.form, of.family.prefix, of.bytes);
+    if (io.has_more(self.has_keys)) io(of.family.patterns, of.keys.prefix, of.keys.other_patterns);
   }
-  if (!in.finished() || id == Dictionary::kNone || id > UINT32_MAX || db > UINT16_MAX) {
-    return nullptr;
-  }
-  return Dictionary::make(static_cast<Dictionary::Id>(id), std::move(family), std::string(bytes),
-                          std::move(keys));
+};
+
+std::shared_ptr<const Dictionary> decode_dictionary(std::string_view bytes) {
+  const auto record = wire::decode<DictionaryRecord>(bytes);
+  if (!record || record->dictionary.id == Dictionary::kNone) return nullptr;
+  const Dictionary& of = record->dictionary;
+  return Dictionary::make(of.id, of.family, of.bytes, of.keys);
 }
 
 }  // namespace
@@ -166,7 +149,8 @@ runtime::Status Dictionaries::save(RowStore& rows) {
   }
   for (const auto& [id, dictionary] : now->by_id) {
     if (saved_.contains(id) && saved_.at(id) == wanted.at(id)) continue;
-    auto put = (*writing)->put_meta(record_name(id), encode_dictionary(*dictionary, with_keys));
+    auto put = (*writing)->put_meta(record_name(id),
+                                    wire::encode(DictionaryRecord{*dictionary, with_keys}));
     if (!put) return put;
   }
   if (auto committed = (*writing)->commit(); !committed) return committed;

@@ -236,7 +236,8 @@ Status record_lost_ranges(const EnvironmentRef& use, const LostRows::Ranges& ran
   use->lost_rows.set(ranges);
   auto writing = begin_change(use);
   if (!writing) return std::unexpected(writing.error());
-  if (auto put = (*writing)->put_meta(LostRows::kRecord, LostRows::encode(ranges)); !put) {
+  if (auto put = (*writing)->put_meta(LostRows::kRecord, wire::encode(LostRows::Record{ranges}));
+      !put) {
     return put;
   }
   return (*writing)->commit();
@@ -279,9 +280,9 @@ Status load_lost(const EnvironmentRef& use) {
   if (auto verified = (*reading)->verify_meta(); !verified) return verified;
   const auto record = (*reading)->get_meta(LostRows::kRecord);
   if (!record) return std::unexpected(record.error());
-  auto lost = LostRows::decode(record->value_or(""));
+  auto lost = wire::decode<LostRows::Record>(record->value_or(""));
   if (!lost) return use->damage("the list of lost rows is malformed");
-  use->lost_rows.set(*std::move(lost));
+  use->lost_rows.set(std::move(lost->elements));
   return {};
 }
 

@@ -130,7 +130,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     LostRows::Ranges after = LostRows::without(before, slot, db);
     if (after == before) return {};
     lost_after_ = std::move(after);
-    return put_meta(LostRows::kRecord, LostRows::encode(*lost_after_));
+    return put_meta(LostRows::kRecord, wire::encode(LostRows::Record{*lost_after_}));
   }
 
   // MDB_CURRENT saves LMDB a second search of the page. It cannot be combined with MDB_RESERVE

@@ -11,18 +11,6 @@ namespace {
 
 constexpr size_t kSuspectsMax = 1024;
 
-void put_key(object::ByteWriter& out, const RowKey& key) {
-  out.varint(key.slot);
-  out.varint(key.db);
-  out.fixed64(key.hash);
-}
-
-RowKey read_row_key(object::ByteReader& in) {
-  const auto slot = static_cast<uint16_t>(in.varint());
-  const auto db = static_cast<uint16_t>(in.varint());
-  return {slot, db, in.fixed64()};
-}
-
 }  // namespace
 
 RowKey key_after(const RowKey& key) {
@@ -35,27 +23,6 @@ RowKey key_before(const RowKey& key) {
   RowKey last = key;
   if (last.hash-- == 0 && last.db-- == 0) --last.slot;
   return last;
-}
-
-std::string LostRows::encode(const Ranges& ranges) {
-  std::string record;
-  object::ByteWriter out(record);
-  for (const Range& range : ranges) {
-    put_key(out, range.begin);
-    put_key(out, range.end);
-  }
-  return record;
-}
-
-std::optional<LostRows::Ranges> LostRows::decode(std::string_view record) {
-  Ranges ranges;
-  object::ByteReader in(record);
-  while (in.remaining() > 0 && in.ok()) {
-    const RowKey begin = read_row_key(in);
-    ranges.push_back({begin, read_row_key(in)});
-  }
-  if (!in.ok()) return std::nullopt;
-  return ranges;
 }
 
 LostRows::Ranges LostRows::ranges() const {

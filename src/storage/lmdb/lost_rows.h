@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/object/wire.h"
 #include "quorate/storage/lmdb/row_store.h"
 
 namespace quorate::storage {
@@ -23,13 +24,16 @@ class LostRows {
   struct Range {
     RowKey begin;
     RowKey end;  // exclusive
+
+    void fields(this auto& self, auto& io) {
+      for (auto* key : {&self.begin, &self.end}) io(key->slot, key->db, wire::fixed(key->hash));
+    }
     bool operator==(const Range&) const = default;
   };
   using Ranges = std::vector<Range>;  // sorted and disjoint
 
   static constexpr std::string_view kRecord = "lost-rows";
-  static std::string encode(const Ranges& ranges);
-  static std::optional<Ranges> decode(std::string_view record);  // nullopt if malformed
+  using Record = wire::List<Range>;
 
   Ranges ranges() const;
   void set(Ranges ranges);

@@ -8,74 +8,16 @@
 #include "quorate/storage/store/consensus/election_store.h"
 
 namespace quorate::storage {
-namespace {
-
-constexpr uint8_t kActiveFlag = 1, kClosedFlag = 2;
-
-void write_node(object::ByteWriter& out, const object::NodeId& node) {
-  out.raw({reinterpret_cast<const char*>(node.data()), node.size()});
-}
-
-object::NodeId read_node(object::ByteReader& in) {
-  object::NodeId node{};
-  std::ranges::copy(in.raw(node.size()), node.begin());
-  return node;
-}
-
-}  // namespace
 
 void Ballot::encode(object::ByteWriter& out) const {
   out.varint(round);
-  write_node(out, node);
+  out.raw({reinterpret_cast<const char*>(node.data()), node.size()});
 }
 
 Ballot Ballot::decode(object::ByteReader& in) {
   const uint64_t round = in.varint();
   if (round > INT64_MAX) in.reject();  // There must be room for later rounds.
-  return {round, read_node(in)};
-}
-
-void encode_nodes(const std::vector<object::NodeId>& nodes, object::ByteWriter& out) {
-  out.varint(nodes.size());
-  for (const object::NodeId& node : nodes) write_node(out, node);
-}
-
-std::vector<object::NodeId> decode_nodes(object::ByteReader& in) {
-  std::vector<object::NodeId> nodes(in.count(sizeof(object::NodeId)));
-  for (object::NodeId& node : nodes) node = read_node(in);
-  if (std::ranges::adjacent_find(nodes, std::greater_equal()) != nodes.end()) in.reject();
-  return nodes;
-}
-
-void encode_term(const Ballot& term, object::ByteWriter& out) {
-  term.encode(out);
-  Ballot().encode(out);
-}
-
-Ballot decode_term(object::ByteReader& in) {
-  const Ballot term = Ballot::decode(in);
-  Ballot::decode(in);
-  return term;
-}
-
-void HardState::encode(object::ByteWriter& out) const {
-  promised.encode(out);
-  encode_term(installed, out);
-  complete.encode(out);
-  tail_term.encode(out);
-  out.byte(torn ? 1 : 0);
-  closed.encode(out);
-  out.byte((is_active ? kActiveFlag : 0) | (closed != Ballot() ? kClosedFlag : 0));
-}
-
-// Before format 13, the place of `closed` had another ballot, and there was no flag for it.
-HardState HardState::decode(object::ByteReader& in) {
-  HardState hard_state{Ballot::decode(in), decode_term(in), Ballot::decode(in),
-                       Ballot::decode(in), in.byte() != 0,  Ballot::decode(in)};
-  const uint8_t flags = in.byte();
-  hard_state.is_active = (flags & kActiveFlag) != 0;
-  if ((flags & kClosedFlag) == 0) hard_state.closed = {};
-  return hard_state;
+  return {round, wire::read<object::NodeId>(in)};
 }
 
 // ---- updates
@@ -83,9 +25,10 @@ HardState HardState::decode(object::ByteReader& in) {
 void ElectionState::save(const HardState& hard_state) {
   if (hard_state == hard_state_) return;
   flush();
-  if (!std::exchange(is_stored_, true)) store_.log_definition(group_);
+  if (!std::exchange(is_stored_, true))
+    store_.log(ElectionStore::Kind::definition, group_.id, 0, wire::encode(group_));
   hard_state_ = hard_state;
-  store_.log_hard_state(group_.id, hard_state_);
+  store_.log(ElectionStore::Kind::hard_state, group_.id, 0, wire::encode(hard_state_));
 }
 
 void ElectionState::forget() {

@@ -6,24 +6,6 @@
 #include "quorate/storage/value/entry_codec.h"
 
 namespace quorate::storage {
-namespace {
-
-std::string encoded_definition(const GroupDefinition& group) {
-  std::string body;
-  object::ByteWriter out(body);
-  encode_nodes(group.voters, out);
-  group.slots.encode(body);
-  return body;
-}
-
-std::string encoded_hard_state(const HardState& hard_state) {
-  std::string body;
-  object::ByteWriter out(body);
-  hard_state.encode(out);
-  return body;
-}
-
-}  // namespace
 
 ElectionStore::ElectionStore(Journal& journal, const StoreShape& shape)
     : journal_(journal),
@@ -87,14 +69,6 @@ void ElectionStore::log(Kind kind, uint64_t group, uint64_t turn, std::string_vi
   record_.shrink_to_fit();
 }
 
-void ElectionStore::log_definition(const GroupDefinition& group) {
-  log(Kind::definition, group.id, 0, encoded_definition(group));
-}
-
-void ElectionStore::log_hard_state(uint64_t group, const HardState& hard_state) {
-  log(Kind::hard_state, group, 0, encoded_hard_state(hard_state));
-}
-
 // ---- checkpoints and recovery
 
 std::string ElectionStore::saved_name() const {
@@ -115,8 +89,8 @@ std::optional<std::pair<std::string, std::string>> ElectionStore::take_for_check
   };
   for (const auto& [id, state] : groups_) {
     if (!state.is_stored()) continue;
-    add(Kind::definition, id, 0, encoded_definition(state.group()));
-    add(Kind::hard_state, id, 0, encoded_hard_state(state.hard_state()));
+    add(Kind::definition, id, 0, wire::encode(state.group()));
+    add(Kind::hard_state, id, 0, wire::encode(state.hard_state()));
     for (const ElectionState::Turn& turn : state.tail()) {
       add(Kind::extension, id, turn.number, turn.keys);
     }
@@ -160,17 +134,17 @@ bool ElectionStore::apply(object::ByteReader& in) {
   if (kind == Kind::history) return history_->replay(in.raw(in.remaining()));
   if (kind == Kind::intents) return intents_.apply(in.raw(in.remaining()));
   if (kind == Kind::definition) {
-    std::vector<object::NodeId> voters = decode_nodes(in);
-    const auto slots = object::SlotSet::decode(in);
-    if (!slots || slots->empty() || !in.finished()) return false;
-    open({group, *slots, std::move(voters)}).is_stored_ = true;
+    auto definition = wire::read<GroupDefinition>(in);
+    if (definition.slots.empty() || !in.finished()) return false;
+    definition.id = group;
+    open(std::move(definition)).is_stored_ = true;
     return true;
   }
   const auto at = groups_.find(group);
   if (at == groups_.end() || !at->second.is_stored_) return true;
   ElectionState& state = at->second;
   if (kind == Kind::hard_state) {
-    state.hard_state_ = HardState::decode(in);
+    state.hard_state_ = wire::read<HardState>(in);
   } else if (kind == Kind::extension) {
     state.keys_of(turn) += in.raw(in.remaining());
   } else if (kind == Kind::retirement) {

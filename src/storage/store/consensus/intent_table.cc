@@ -3,7 +3,6 @@
 namespace quorate::storage {
 namespace {
 
-constexpr char kIntentRecord = 0, kOutcomeRecord = 1;
 constexpr size_t kUsualKeysBytes = 64;
 
 uint16_t read_slot_number(object::ByteReader& in) {
@@ -25,46 +24,20 @@ void CommitId::encode(object::ByteWriter& out) const {
 }
 
 std::string Intent::encode() const {
-  std::string record(1, kIntentRecord);
+  std::string record;
   record.reserve(batch.size() + kUsualKeysBytes);
-  object::ByteWriter out(record);
-  out.varint(deciding_slot);
-  out.varint(keys.size());
-  for (const auto& [db, name] : keys) {
-    out.varint(db);
-    out.sized(name);
-  }
-  out.raw(batch);
+  wire::append(record, *this);
   return record;
 }
 
 std::optional<Intent> Intent::decode(std::string_view record) {
-  if (!record.starts_with(kIntentRecord)) return std::nullopt;
-  object::ByteReader in(record.substr(1));
-  Intent intent{read_slot_number(in), {}, {}};
-  for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
-    const auto db = static_cast<uint16_t>(in.varint());
-    intent.keys.emplace_back(db, in.sized());
-  }
-  intent.batch = in.raw(in.remaining());
-  if (!in.ok()) return std::nullopt;
-  return intent;
+  return wire::decode<Intent>(record);
 }
 
-std::string TransactionOutcome::encode() const {
-  std::string record(1, kOutcomeRecord);
-  object::ByteWriter out(record);
-  for (const uint16_t slot : slots) out.varint(slot);
-  return record;
-}
+std::string TransactionOutcome::encode() const { return wire::encode(*this); }
 
 std::optional<TransactionOutcome> TransactionOutcome::decode(std::string_view record) {
-  if (!record.starts_with(kOutcomeRecord)) return std::nullopt;
-  object::ByteReader in(record.substr(1));
-  TransactionOutcome outcome;
-  while (in.ok() && in.remaining() != 0) outcome.slots.push_back(read_slot_number(in));
-  if (!in.ok()) return std::nullopt;
-  return outcome;
+  return wire::decode<TransactionOutcome>(record);
 }
 
 std::string_view IntentTable::find(const RecordId& id) const {
@@ -76,7 +49,7 @@ bool IntentTable::has_intent_in(uint16_t slot) const {
   if (keys_.empty()) return false;
   for (auto at = records_.lower_bound({slot, {}}); at != records_.end() && at->first.slot == slot;
        ++at) {
-    if (at->second.starts_with(kIntentRecord)) return true;
+    if (at->second.starts_with(char{Intent::kTag})) return true;
   }
   return false;
 }

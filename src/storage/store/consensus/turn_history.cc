@@ -29,32 +29,6 @@ void Rollback::add(const Rollback& other) {
   quarantined = std::move(both);
 }
 
-void Rollback::encode(object::ByteWriter& out) const {
-  out.byte(ballot == Ballot() ? 0 : 1);
-  if (ballot == Ballot()) return;
-  ballot.encode(out);
-  end.term.encode(out);
-  out.varint(end.turn);
-  encode_nodes(quarantined, out);
-}
-
-Rollback Rollback::decode(object::ByteReader& in) {
-  if (in.byte() == 0) return {};
-  Rollback rollback{Ballot::decode(in), {Ballot::decode(in), in.varint()}, decode_nodes(in)};
-  if (rollback.ballot == Ballot()) in.reject();
-  return rollback;
-}
-
-void GroupHistory::encode(object::ByteWriter& out) const {
-  out.varint(turn);
-  out.byte(is_whole ? 1 : 0);
-  rollback.encode(out);
-}
-
-GroupHistory GroupHistory::decode(object::ByteReader& in) {
-  return {in.varint(), in.byte() != 0, Rollback::decode(in)};
-}
-
 object::ByteWriter TurnHistory::begin(Code code) {
   marking_turn_ = 0;  // The update may reset the last slot's mark.
   append(std::to_underlying(code));
@@ -72,9 +46,8 @@ const GroupHistory& TurnHistory::of(uint64_t group) const {
 void TurnHistory::save(uint64_t group, const GroupHistory& history) {
   if (history == of(group)) return;
   groups_[group] = history;
-  object::ByteWriter out = begin(Code::group);
-  out.fixed64(group);
-  history.encode(out);
+  begin(Code::group).fixed64(group);
+  wire::append(updates_, history);
 }
 
 void TurnHistory::advance(uint64_t group, uint64_t turn) {
@@ -154,8 +127,8 @@ void TurnHistory::note_loss(uint64_t start, Memory memory) {
 
 void TurnHistory::set_unlisted(std::vector<object::NodeId> members) {
   unlisted_ = std::move(members);
-  object::ByteWriter out = begin(Code::unlisted);
-  encode_nodes(unlisted_, out);
+  begin(Code::unlisted);
+  wire::append(updates_, unlisted_);
 }
 
 // ---- the journal and checkpoints
@@ -208,15 +181,10 @@ bool TurnHistory::replay(std::string_view updates) {
 }
 
 void TurnHistory::replay_one(Code code, object::ByteReader& in) {
-  const auto read_slots = [&in] {
-    const auto slots = SlotSet::decode(in);
-    if (!slots) in.reject();
-    return slots.value_or(SlotSet());
-  };
   switch (code) {
     case Code::group: {
       const uint64_t group = in.fixed64();
-      return save(group, GroupHistory::decode(in));
+      return save(group, wire::read<GroupHistory>(in));
     }
     case Code::advance: {
       const uint64_t group = in.fixed64();
@@ -228,20 +196,23 @@ void TurnHistory::replay_one(Code code, object::ByteReader& in) {
       return mark_repaired(static_cast<uint16_t>(in.varint() % object::kSlots));
     case Code::resolution: {
       const uint64_t turn = in.varint();
-      return resolve_repairs(read_slots(), turn);
+      return resolve_repairs(wire::read<SlotSet>(in), turn);
     }
     case Code::reset:
-      return reset_marks(read_slots());
+      return reset_marks(wire::read<SlotSet>(in));
     case Code::memory: {
       const auto memory = static_cast<Memory>(in.byte());
       if (memory > Memory::unproven) in.reject();
-      return set_memory(read_slots(), memory);
+      return set_memory(wire::read<SlotSet>(in), memory);
     }
     case Code::loss:
       last_loss_ = in.varint();
       return;
-    case Code::unlisted:
-      return set_unlisted(decode_nodes(in));
+    case Code::unlisted: {
+      std::vector<object::NodeId> members;
+      wire::Reader{in}(wire::ascending(members));
+      return set_unlisted(std::move(members));
+    }
     case Code::turn:
       break;
   }

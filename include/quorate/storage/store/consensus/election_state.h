@@ -19,6 +19,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::storage {
 
@@ -32,10 +33,6 @@ struct Ballot {
   friend auto operator<=>(const Ballot&, const Ballot&) = default;
 };
 
-// A term is named by the ballot of its leader. Its encoding has a second ballot, which is unused.
-void encode_term(const Ballot& term, object::ByteWriter& out);
-Ballot decode_term(object::ByteReader& in);
-
 // A replica's position in the protocol.
 struct HardState {
   Ballot promised;    // It accepts nothing under a lower ballot.
@@ -48,19 +45,27 @@ struct HardState {
   // Of the groups that share a slot, a replica participates only in the active one.
   bool is_active = false;
 
-  void encode(object::ByteWriter& out) const;
-  static HardState decode(object::ByteReader& in);
+  // A term is named by the ballot of its leader. Its encoding has a second ballot, which is unused.
+  // Before format 13, the place of `closed` had another ballot, and there was no flag for it.
+  void fields(this auto& self, auto& io) {
+    constexpr int kActiveFlag = 1, kClosedFlag = 2;
+    Ballot unused;
+    auto flags = static_cast<uint8_t>((self.is_active ? kActiveFlag : 0) |
+                                      (self.closed != Ballot() ? kClosedFlag : 0));
+    io(self.promised, self.installed, unused, self.complete, self.tail_term, self.torn, self.closed,
+       flags);
+    io.assign(self.is_active, (flags & kActiveFlag) != 0);
+    if ((flags & kClosedFlag) == 0) io.assign(self.closed, Ballot());
+  }
   friend bool operator==(const HardState&, const HardState&) = default;
 };
-
-void encode_nodes(const std::vector<object::NodeId>& nodes, object::ByteWriter& out);
-// Rejects nodes that are not in ascending order.
-std::vector<object::NodeId> decode_nodes(object::ByteReader& in);
 
 struct GroupDefinition {
   uint64_t id = 0;
   object::SlotSet slots;               // those of this shard; not empty
   std::vector<object::NodeId> voters;  // in ascending order
+
+  void fields(this auto& self, auto& io) { io(wire::ascending(self.voters), self.slots); }
 };
 
 class ElectionStore;

@@ -74,8 +74,6 @@ class ElectionStore {
   static void encode_update(Kind kind, uint64_t group, uint64_t turn, std::string_view body,
                             std::string& out);
   void log(Kind kind, uint64_t group, uint64_t turn, std::string_view body);
-  void log_definition(const GroupDefinition& group);
-  void log_hard_state(uint64_t group, const HardState& hard_state);
   void log_history();
   std::string saved_name() const;
   bool apply(object::ByteReader& in);

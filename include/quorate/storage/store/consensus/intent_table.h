@@ -13,6 +13,7 @@
 // Thread: the shard's.
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <compare>
@@ -27,6 +28,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/store_settings.h"
 
 namespace quorate::storage {
@@ -49,19 +51,29 @@ struct RecordId {
 
 // These two view the bytes that they were decoded from.
 struct Intent {
+  static constexpr uint8_t kTag = 0;
   using Key = std::pair<uint16_t, std::string_view>;  // with its database
 
   uint16_t deciding_slot = 0;  // It has the outcome, if there is one.
   boost::container::small_vector<Key, 2> keys;
   std::string_view batch;  // It is empty if the keys were only read.
 
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(kTag), wire::slot(self.deciding_slot), self.keys, wire::rest(self.batch));
+  }
   std::string encode() const;
   // Returns nothing if the record is an outcome, or malformed.
   static std::optional<Intent> decode(std::string_view record);
 };
 struct TransactionOutcome {
+  static constexpr uint8_t kTag = 1;
+
   std::vector<uint16_t> slots;  // those that may have intents
 
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(kTag), wire::rest(self.slots));
+    io.require(self.slots.empty() || std::ranges::max(self.slots) < object::kSlots);
+  }
   std::string encode() const;
   static std::optional<TransactionOutcome> decode(std::string_view record);
 };

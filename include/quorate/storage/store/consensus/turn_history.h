@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "quorate/object/slot_set.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/consensus/election_state.h"
 
 namespace quorate::storage {
@@ -42,8 +43,13 @@ struct Rollback {
   }
   // Makes this stand for both rollbacks.
   void add(const Rollback& other);
-  void encode(object::ByteWriter& out) const;
-  static Rollback decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    bool has_happened = self.ballot != Ballot();
+    io(has_happened);
+    if (!has_happened) return;
+    io(self.ballot, self.end.term, self.end.turn, wire::ascending(self.quarantined));
+    io.require(self.ballot != Ballot());
+  }
   friend bool operator==(const Rollback&, const Rollback&) = default;
 };
 
@@ -60,8 +66,7 @@ struct GroupHistory {
   bool is_whole = false;  // It has exactly the turns up to that one.
   Rollback rollback = {};
 
-  void encode(object::ByteWriter& out) const;
-  static GroupHistory decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) { io(self.turn, self.is_whole, self.rollback); }
   friend bool operator==(const GroupHistory&, const GroupHistory&) = default;
 };
 

@@ -69,16 +69,19 @@ void read_change(object::ByteReader& in, EntryState& state) {
 }
 
 bool is_payload_size(Form form, size_t bytes) {
-  switch (form) {
-    case Form::counter:
-      return bytes == sizeof(SmallTotal);
-    case Form::raw:
-    case Form::encoded:
-    case Form::tombstone:
-    case Form::collection:
-      return bytes <= object::Blob::kMaxBytes;
-  }
-  return false;
+  return form == Form::counter ? bytes == sizeof(SmallTotal) : bytes <= object::Blob::kMaxBytes;
+}
+
+// A put and a merged record have a whole entry. These two say what follows the dot and the HLC in
+// the other types.
+bool record_has_key(RecordType type) {
+  return type == RecordType::remove || type == RecordType::expiry || type == RecordType::joined ||
+         type == RecordType::range || changes_several_elements(type);
+}
+
+bool record_has_context(RecordType type) {
+  return type != RecordType::remove && type != RecordType::flush && type != RecordType::part &&
+         type != RecordType::done && type != RecordType::dropped;
 }
 
 RowEntry read_entry(object::ByteReader& in) {
@@ -131,39 +134,15 @@ size_t encode_record(const Record& record, char* out) {
     writer.varint(bytes.size());
     writer.raw(bytes);
   };
-  switch (record.type) {
-    case RecordType::merged:
-      write_sized(record.context);
-      [[fallthrough]];
-    case RecordType::put:  // a single call site lets the compiler inline write_entry()
-      write_entry(writer, record.key, record.state);
-      if (!record.element.empty()) write_sized(record.element);
-      break;
-    case RecordType::expiry:
-    case RecordType::joined:
-    case RecordType::range:
-    case RecordType::trim:
-    case RecordType::patch:
-      write_change(writer, record.state);
-      write_sized(record.key);
-      write_sized(record.context);
-      break;
-    case RecordType::remove:
-    case RecordType::flush:
-    case RecordType::flushed:
-    case RecordType::clock:
-    case RecordType::part:
-    case RecordType::done:
-    case RecordType::dropped:
-    case RecordType::commit:
-    case RecordType::election:
-      write_change(writer, record.state);
-      if (record.type == RecordType::remove) write_sized(record.key);
-      if (record.type == RecordType::flushed || record.type == RecordType::clock ||
-          record.type >= RecordType::commit) {
-        write_sized(record.context);
-      }
-      break;
+  if (record.type == RecordType::merged) write_sized(record.context);
+  if (record.type == RecordType::put || record.type == RecordType::merged) {
+    // A single call site lets the compiler inline write_entry().
+    write_entry(writer, record.key, record.state);
+    if (!record.element.empty()) write_sized(record.element);
+  } else {
+    write_change(writer, record.state);
+    if (record_has_key(record.type)) write_sized(record.key);
+    if (record_has_context(record.type)) write_sized(record.context);
   }
   return static_cast<size_t>(writer.end() - out);
 }
@@ -183,47 +162,20 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   record.before = static_cast<Before>(before);
   record.slot = static_cast<uint16_t>(read_at_most(in, object::kSlots - 1));
   record.db = static_cast<uint16_t>(read_at_most(in, UINT16_MAX));
-  switch (record.type) {
-    case RecordType::merged:
-      record.context = in.sized();
-      [[fallthrough]];
-    case RecordType::put: {
-      const RowEntry entry = read_entry(in);
-      record.key = entry.key;
-      record.state = entry.state;
-      if (entry.state.compressed) in.reject();
-      if (of_element) record.element = in.sized();
-      if (of_element && (record.element.empty() || entry.state.form == Form::collection)) {
-        in.reject();
-      }
-      break;
+  if (record.type == RecordType::merged) record.context = in.sized();
+  if (record.type == RecordType::put || record.type == RecordType::merged) {
+    const RowEntry entry = read_entry(in);
+    record.key = entry.key;
+    record.state = entry.state;
+    if (entry.state.compressed) in.reject();
+    if (of_element) record.element = in.sized();
+    if (of_element && (record.element.empty() || entry.state.form == Form::collection)) {
+      in.reject();
     }
-    case RecordType::remove:
-      read_change(in, record.state);
-      record.key = read_key(in);
-      break;
-    case RecordType::flush:
-    case RecordType::part:
-    case RecordType::done:
-    case RecordType::dropped:
-      read_change(in, record.state);
-      break;
-    case RecordType::expiry:
-    case RecordType::joined:
-    case RecordType::range:
-    case RecordType::trim:
-    case RecordType::patch:
-      read_change(in, record.state);
-      record.key = read_key(in);
-      record.context = in.sized();
-      break;
-    case RecordType::flushed:
-    case RecordType::clock:
-    case RecordType::commit:
-    case RecordType::election:
-      read_change(in, record.state);
-      record.context = in.sized();
-      break;
+  } else {
+    read_change(in, record.state);
+    if (record_has_key(record.type)) record.key = read_key(in);
+    if (record_has_context(record.type)) record.context = in.sized();
   }
   // Zeroed bytes must not pass as a record.
   if (record.type == RecordType::expiry && record.context.empty()) in.reject();

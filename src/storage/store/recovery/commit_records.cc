@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/entry_codec.h"
 
@@ -14,25 +15,25 @@ namespace {
 
 constexpr std::string_view kCommitPrefix = "commit/";
 
-// A null record encodes that the transaction's record was erased.
-std::string encode_commit_record(uint64_t transaction, const CommitRecord* record) {
-  CommitState state = CommitState::erased;
-  if (record != nullptr) state = record->committed ? CommitState::committed : CommitState::proposed;
+std::string encode_commit_record(uint64_t transaction, CommitState state, std::string_view body) {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.fixed64(transaction);
-  out.byte(static_cast<uint8_t>(state));
-  if (record != nullptr) out.raw(record->body);
+  out.byte(std::to_underlying(state));
+  out.raw(body);
   return bytes;
 }
 
+// A null record encodes that the transaction's record was erased.
+std::string encode_commit_record(uint64_t transaction, const CommitRecord* record) {
+  if (record == nullptr) return encode_commit_record(transaction, CommitState::erased, {});
+  const CommitState state = record->committed ? CommitState::committed : CommitState::proposed;
+  return encode_commit_record(transaction, state, record->body);
+}
+
 std::string encode_saved_marker(uint64_t generation, uint64_t transaction) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.fixed64(transaction);
-  out.byte(static_cast<uint8_t>(CommitState::done));
-  out.fixed64(generation);
-  return bytes;
+  return encode_commit_record(transaction, CommitState::done,
+                              wire::encode(wire::fixed(generation)));
 }
 
 }  // namespace
@@ -116,12 +117,7 @@ void CommitRecords::log(uint64_t transaction, const CommitRecord* record) {
 }
 
 void CommitRecords::append(CommitState state, std::string_view body) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.fixed64(0);
-  out.byte(std::to_underlying(state));
-  out.raw(body);
-  write(bytes);
+  write(encode_commit_record(0, state, body));
 }
 
 void CommitRecords::write(std::string_view bytes) {

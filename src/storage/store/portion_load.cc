@@ -1,96 +1,47 @@
 #include "quorate/storage/store/portion_load.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
+#include "quorate/runtime/join.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {
 
-class PortionLoad : public std::enable_shared_from_this<PortionLoad> {
- public:
-  PortionLoad(ShardStore& store, RowKey from, PortionLoaded done)
-      : store_(store), from_(from), done_(std::move(done)) {}
-  PortionLoad(const PortionLoad&) = delete;
-  PortionLoad& operator=(const PortionLoad&) = delete;
-
-  void start();
-
- private:
-  void load_rows(const std::vector<ColdResult>& results, bool more);
-  void note_unreadable(const RowKey& row);
-  void load_if_cold(const ColdResult& row);
-  void one_loaded(const runtime::Status& status);
-
-  ShardStore& store_;
-  const RowKey from_;
-  PortionLoaded done_;
-  Portion portion_;
-  runtime::Status status_;
-  size_t missing_ = 0;
-};
-
-void PortionLoad::start() {
-  store_.pins().pin(from_.slot);
-  store_.cold_reader().scan(
-      from_, Portion::kRowsMax, Portion::kBytesMax, store_.core().loop(),
-      [self = shared_from_this()](const std::vector<ColdResult>& results, bool more) {
-        self->load_rows(results, more);
-      });
-}
-
-void PortionLoad::load_rows(const std::vector<ColdResult>& results, bool more) {
-  missing_ = 1;
-  if (more) portion_.end = results.back().key.hash + 1;
-  for (const ColdResult& row : results) {
-    switch (row.kind) {
-      case ColdResult::Kind::found:
-        load_if_cold(row);
-        break;
-      case ColdResult::Kind::damaged:
-        note_unreadable(row.key);
-        break;
-      case ColdResult::Kind::failed:
-        status_ = std::unexpected(row.error);
-        break;
-      case ColdResult::Kind::absent:
-        break;
+void load_rows(ShardStore& store, uint16_t slot, const std::vector<ColdResult>& rows, bool more,
+               PortionLoaded done) {
+  Portion portion;
+  if (more) portion.end = rows.back().key.hash + 1;
+  const runtime::Join<runtime::Status> loads;
+  for (const ColdResult& row : rows) {
+    if (row.kind == ColdResult::Kind::failed) {
+      loads.expect()(runtime::Status(std::unexpect, row.error));
+      continue;
+    }
+    bool cold = false;
+    const auto note_if_cold = [&](const RowEntry& of) {
+      cold = cold || store.needs_load({of.key, row.key.hash, row.key.slot, row.key.db});
+    };
+    if (row.kind == ColdResult::Kind::damaged || !visit_row(row.row, note_if_cold)) {
+      if (store.damage().note_if_needed(row.key)) portion.unreadable.push_back(row.key.hash);
+    } else if (cold) {
+      store.load({{}, row.key.hash, row.key.slot, row.key.db}, loads.expect());
     }
   }
-  one_loaded({});
-}
-
-void PortionLoad::note_unreadable(const RowKey& row) {
-  if (store_.damage().note_if_needed(row)) portion_.unreadable.push_back(row.hash);
-}
-
-void PortionLoad::load_if_cold(const ColdResult& row) {
-  bool cold = false;
-  const bool readable = visit_row(row.row, [&](const RowEntry& of) {
-    const object::Key key{of.key, row.key.hash, row.key.slot, row.key.db};
-    cold = cold || store_.needs_load(key);
+  loads.then([&store, slot, portion,
+              done = std::move(done)](const std::vector<runtime::Status>& statuses) mutable {
+    const auto failed =
+        std::ranges::find_if(statuses, [](const runtime::Status& of) { return !of; });
+    if (failed == statuses.end()) {
+      done(portion);
+    } else {
+      done(std::unexpected(failed->error()));
+    }
+    store.pins().unpin(slot);
   });
-  if (!readable) {
-    note_unreadable(row.key);
-  } else if (cold) {
-    ++missing_;
-    store_.load(
-        {{}, row.key.hash, row.key.slot, row.key.db},
-        [self = shared_from_this()](const runtime::Status& status) { self->one_loaded(status); });
-  }
-}
-
-void PortionLoad::one_loaded(const runtime::Status& status) {
-  if (!status && status_) status_ = status;
-  if (--missing_ != 0) return;
-  if (status_) {
-    done_(portion_);
-  } else {
-    done_(std::unexpected(status_.error()));
-  }
-  store_.pins().unpin(from_.slot);
 }
 
 }  // namespace
@@ -99,7 +50,13 @@ void load_portion(ShardStore& store, uint16_t slot, uint16_t db, uint64_t from,
                   PortionLoaded done) {
   if (!store.table().has_database(db) || store.table().counts(db, slot).cold == 0)
     return done(Portion{});
-  std::make_shared<PortionLoad>(store, RowKey{slot, db, from}, std::move(done))->start();
+  store.pins().pin(slot);
+  store.cold_reader().scan({slot, db, from}, Portion::kRowsMax, Portion::kBytesMax,
+                           store.core().loop(),
+                           [&store, slot, done = std::move(done)](
+                               const std::vector<ColdResult>& rows, bool more) mutable {
+                             load_rows(store, slot, rows, more, std::move(done));
+                           });
 }
 
 }  // namespace quorate::storage

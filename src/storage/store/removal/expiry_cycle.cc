@@ -175,14 +175,13 @@ void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
   store_.cold_reader().scan(
       from, kColdRowsPerScan, kColdBytesPerScan, core_.loop(),
       [this, from, next_ms, began_ms = store_.now_ms()](const std::vector<ColdResult>& rows,
-                                                        bool more) {
+                                                        bool more) mutable {
         const uint64_t now = store_.now_ms();
         scan_ms_ += now - std::min(now, began_ms);
-        const auto stretch = std::make_shared<Stretch>(Stretch{from, next_ms});
-        stretch->last = !more || rows.empty();
-        if (!rows.empty()) stretch->from.hash = rows.back().key.hash + 1;
+        if (!rows.empty()) from.hash = rows.back().key.hash + 1;
+        const runtime::Join<> removals;
         for (const ColdResult& row : rows) {
-          if (row.kind == ColdResult::Kind::failed) stretch->next_ms = now + kUntilScannedMs;
+          if (row.kind == ColdResult::Kind::failed) next_ms = now + kUntilScannedMs;
           if (row.kind != ColdResult::Kind::found) continue;
           visit_row(row.row, [&](const RowEntry& entry) {
             const uint64_t expiry = entry.state.expiry_ms;
@@ -190,22 +189,16 @@ void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
             if (expiry == 0 || store_.find(key) != nullptr || !core_.is_cold(key)) return;
             const bool due = expiry <= now;
             if (due && store_.removals().is_within_horizon(key.slot, entry.state.form, expiry)) {
-              return remove_loaded(key, stretch);
+              return remove_loaded(key, removals);
             }
-            stretch->next_ms = std::min(stretch->next_ms, due ? now + kUntilScannedMs : expiry);
+            next_ms = std::min(next_ms, due ? now + kUntilScannedMs : expiry);
           });
         }
-        one_removed(*stretch);
+        removals.then([this, from, next_ms, is_last = !more || rows.empty()] {
+          if (is_last) return scanned({from.slot, from.db}, next_ms);
+          scan(from, next_ms);
+        });
       });
-}
-
-void ExpiryCycle::one_removed(Stretch& of) {
-  if (--of.missing != 0) return;
-  if (of.last) {
-    scanned({of.from.slot, of.from.db}, of.next_ms);
-  } else {
-    scan(of.from, of.next_ms);
-  }
 }
 
 void ExpiryCycle::scanned(const Place& place, uint64_t next_ms) {
@@ -220,9 +213,9 @@ void ExpiryCycle::scanned(const Place& place, uint64_t next_ms) {
   if (core_.loop().clock().monotonic_us() < scans_until_us_) scan_next();
 }
 
-void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<Stretch>& of) {
-  ++of->missing;
-  store_.load(key, [this, of, at = key, name = std::string(key.name)](const runtime::Status&) {
+void ExpiryCycle::remove_loaded(const object::Key& key, const runtime::Join<>& removals) {
+  store_.load(key, [this, done = removals.expect(), at = key,
+                    name = std::string(key.name)](const runtime::Status&) {
     const object::Key loaded{name, at.hash, at.slot, at.db};
     Entry* const entry = store_.find(loaded);
     const bool due = entry != nullptr && !entry->live_at(store_.now_ms());
@@ -231,7 +224,7 @@ void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<St
     } else if (due) {
       ++core_.statistics().expired_keys_active;
     }
-    one_removed(*of);
+    done();
   });
 }
 

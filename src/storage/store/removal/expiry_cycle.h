@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/runtime/join.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::storage {
@@ -37,15 +38,7 @@ class ExpiryCycle {
   void scan_next();
   void scan(RowKey from, uint64_t next_ms);
   void scanned(const Place& place, uint64_t next_ms);
-  // The rows of a slot that one read has returned.
-  struct Stretch {
-    RowKey from;           // where the next stretch begins
-    uint64_t next_ms = 0;  // the earliest expiry so far that is not due yet
-    bool last = false;
-    size_t missing = 1;  // the keys being loaded, plus one for the scan itself
-  };
-  void remove_loaded(const object::Key& key, const std::shared_ptr<Stretch>& of);
-  void one_removed(Stretch& of);
+  void remove_loaded(const object::Key& key, const runtime::Join<>& removals);
 
   ShardStore& store_;
   StoreCore& core_;

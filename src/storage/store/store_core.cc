@@ -105,13 +105,7 @@ WriteTarget StoreCore::target(const object::Key& key, Entry* entry,
 
 EntryState StoreCore::next_state(const object::Key& key, const Entry* before,
                                  const NewValue& value) {
-  EntryState state;
-  state.form = value.form;
-  state.dot = clocks_.issue(key.slot);
-  state.hlc = hlc_.next_after(before != nullptr ? before->hlc() : 0, now_ms());
-  state.expiry_ms = value.expiry_ms;
-  state.payload = value.payload;
-  return state;
+  return {value.form, clocks_.issue(key.slot), hlc_after(before), value.expiry_ms, value.payload};
 }
 
 // When a key comes to share a row with others, its replay must load them, because they are written

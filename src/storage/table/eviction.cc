@@ -146,22 +146,9 @@ EvictionSample take_sample(const EvictionSettings& settings, Entry& entry) {
 
 uint64_t eviction_score(const EvictionSettings& settings, const EvictionSample& sample,
                         uint64_t now_ms, runtime::Random& random) {
-  switch (settings.policy) {
-    case EvictionPolicy::allkeys_lru:
-    case EvictionPolicy::volatile_lru:
-      return lru_score(settings, sample, now_ms);
-    case EvictionPolicy::allkeys_lfu:
-    case EvictionPolicy::volatile_lfu:
-      return 255u - lfu_counter(settings, sample.access, now_ms);
-    case EvictionPolicy::volatile_ttl:
-      return UINT64_MAX - sample.expiry_ms;
-    case EvictionPolicy::allkeys_random:
-    case EvictionPolicy::volatile_random:
-    case EvictionPolicy::allkeys_adaptive:
-    case EvictionPolicy::volatile_adaptive:
-    case EvictionPolicy::noeviction:
-      break;
-  }
+  if (settings.uses_lru()) return lru_score(settings, sample, now_ms);
+  if (settings.uses_lfu()) return 255u - lfu_counter(settings, sample.access, now_ms);
+  if (settings.policy == EvictionPolicy::volatile_ttl) return UINT64_MAX - sample.expiry_ms;
   return random.next() >> 1;
 }
 

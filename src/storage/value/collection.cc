@@ -48,11 +48,11 @@ object::Hlc precedence_of(const ElementView& element) {
                                                                                 : element.state.hlc;
 }
 
-// Builds an object from the elements that visit_all() visits.
-template <class VisitAll>
-object::Object object_with(const VisitAll& visit_all) {
+// Builds an object from the elements of an ElementTree or a PackedCollection.
+template <class Elements>
+object::Object object_with(const Elements& elements) {
   object::Object object;
-  visit_all([&object](const ElementView& element) {
+  elements.visit_all([&object](const ElementView& element) {
     object::Object alone = object_of(element.state);
     object.elements.push_back(
         {std::string(element.id), std::move(alone.elements.front().versions)});
@@ -90,11 +90,7 @@ Collection::Collection(const CollectionContext& context, const object::Object& o
 }
 
 object::Object Collection::object() const {
-  object::Object object = object_with([this](const auto& visit) {
-    tree_.visit_blocks([&](const ElementBlock& block) {
-      for (size_t i = 0; i < block.size(); ++i) visit(block.at(i));
-    });
-  });
+  object::Object object = object_with(tree_);
   object.seen = seen();
   return object;
 }
@@ -236,15 +232,12 @@ void Collection::rescan_type() {
   if (shadows() == 0) return;
   std::array<uint32_t, 256> sizes{};  // by type
   try {
-    tree_.visit_blocks([&](const ElementBlock& block) {
-      for (size_t i = 0; i < block.size(); ++i) {
-        const ElementView element = block.at(i);
-        const ElementType type = type_of(element.id);
-        if (type == ElementType::expiry || element.state.form == Form::tombstone) continue;
-        ++sizes[static_cast<uint8_t>(type)];
-        if (!rare_->newest || is_newest(element)) {
-          rare_->newest = {type, precedence_of(element), element.state.dot};
-        }
+    tree_.visit_all([&](const ElementView& element) {
+      const ElementType type = type_of(element.id);
+      if (type == ElementType::expiry || element.state.form == Form::tombstone) return;
+      ++sizes[static_cast<uint8_t>(type)];
+      if (!rare_->newest || is_newest(element)) {
+        rare_->newest = {type, precedence_of(element), element.state.dot};
       }
     });
   } catch (const UnreadableSegment&) {
@@ -275,13 +268,9 @@ uint64_t Collection::expiry_ms() const {
 std::optional<object::Dot> Collection::renumber(object::Dot first) {
   if (has_own_context() || shadows() != 0 || has_cold_segments()) return std::nullopt;
   uint64_t lowest = UINT64_MAX, highest = 0;
-  const auto visit_all = [this](auto&& visit) {
-    tree_.visit_blocks([&](const ElementBlock& block) {
-      for (size_t i = 0; i < block.size(); ++i) visit(block.at(i).state);
-    });
-  };
   bool simple = true;
-  visit_all([&](const EntryState& state) {
+  tree_.visit_all([&](const ElementView& element) {
+    const EntryState& state = element.state;
     const bool one_value = state.form == Form::raw || state.form == Form::counter;
     simple = simple && one_value && state.dot.actor == first.actor;
     lowest = std::min(lowest, state.dot.n);
@@ -502,8 +491,6 @@ size_t PackedCollection::size() const {
   return size;
 }
 
-object::Object PackedCollection::object() const {
-  return object_with([this](const auto& visit) { visit_all(visit); });
-}
+object::Object PackedCollection::object() const { return object_with(*this); }
 
 }  // namespace quorate::storage

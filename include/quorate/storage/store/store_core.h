@@ -133,6 +133,10 @@ class StoreCore {
   // ---- changing. REQUIRES: `before` or `entry` is what find() returns for the key. A returned
   // entry is the key's new one.
   WriteTarget target(const object::Key& key, Entry* entry, std::string_view element) const;
+  // Issues a timestamp that is later than that of the entry, which may be null.
+  object::Hlc hlc_after(const Entry* entry) {
+    return hlc_.next_after(entry != nullptr ? entry->hlc() : 0, now_ms());
+  }
   // Issues a dot and a timestamp for a local change.
   EntryState next_state(const object::Key& key, const Entry* before, const NewValue& value);
   // What the journal record of a change says about the key's earlier state.

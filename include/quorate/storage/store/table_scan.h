@@ -11,6 +11,13 @@
 
 namespace quorate::storage {
 
+// Returns the beginning of the slot's next database or, after the last one, of the shard's next
+// slot. That may be beyond the last slot.
+inline RowKey next_place(const RowKey& at, const StoreShape& shape) {
+  if (at.db + 1U < shape.databases) return {at.slot, static_cast<uint16_t>(at.db + 1), 0};
+  return {static_cast<uint16_t>(at.slot + shape.shards), 0, 0};
+}
+
 class TableScan {
  public:
   explicit TableScan(const StoreCore& core)
@@ -20,7 +27,6 @@ class TableScan {
   // `visit` may replace its entry, but must not add or remove any.
   template <class Visit>
   bool advance(Visit visit) {
-    const StoreShape& shape = core_.shape();
     for (size_t steps = 0; at_.slot < object::kSlots; ++steps) {
       const auto step = [&](uint64_t hash, Entry* entry) {
         if (hash != std::exchange(at_.hash, hash) && steps >= kStepsPerTurn) return false;
@@ -29,9 +35,7 @@ class TableScan {
         return true;
       };
       if (!core_.table().visit_slot(at_.db, at_.slot, at_.hash, step)) return true;
-      at_ = at_.db + 1u < shape.databases
-                ? RowKey{at_.slot, static_cast<uint16_t>(at_.db + 1), 0}
-                : RowKey{static_cast<uint16_t>(at_.slot + shape.shards), 0, 0};
+      at_ = next_place(at_, core_.shape());
     }
     return false;
   }

@@ -239,6 +239,13 @@ class ElementTree {
       return true;
     });
   }
+  // Calls visit(const ElementView&) for each element of those blocks.
+  template <class Visit>
+  void visit_all(Visit&& visit) const {
+    visit_blocks([&visit](const ElementBlock& block) {
+      for (size_t i = 0; i < block.size(); ++i) visit(block.at(i));
+    });
+  }
 
  private:
   using Path = decltype(ElementPlace::path);

@@ -170,13 +170,8 @@ void Checkpointer::begin() {
   dirty_bytes_ = std::max<uint64_t>(core_.counters().dirty_bytes(), 1);
   copied_bytes_ = 0;
   journal_bytes_ = journal_bytes_between() / 100 * kSpreadPercent;
-  slot_ = store_.shape().shard;
+  enter_slot(store_.shape().shard);
   committed_slot_ = 0;
-  db_ = 0;
-  hash_ = touch_hash_ = 0;
-  touch_db_ = 0;
-  slot_touched_ = in_parts_ = false;
-  clock_.clear();
   large_.reset();
   abandonments_ = 0;
   sweeps_all_ = std::exchange(sweeps_all_next_, false);
@@ -231,7 +226,7 @@ void Checkpointer::walk() {
     }
     if (!touch_slot(static_cast<uint16_t>(slot_))) break;
     if (!walk_slot(static_cast<uint16_t>(slot_), budget)) break;
-    next_slot();
+    enter_slot(slot_ + store_.shape().shards);
     if (full()) return send();
   }
   if (full()) return send();
@@ -406,7 +401,7 @@ bool Checkpointer::copy_group(uint16_t slot, uint16_t db, uint64_t hash,
   }
   SlotCounts& counts = core_.table().counts(db, slot);
   counts.rows_shared = counts.rows_shared || group.size() > 1;
-  CheckpointBatch::Row row{{slot, db, hash}, batch_->bytes.size(), 0};
+  const size_t begin = batch_->bytes.size();
   for (Entry* entry : group) {
     mark_copied(counts, entry);
     if (entry->form() == Form::tombstone && !store_.tombstones().keeps(slot, *entry)) {
@@ -418,7 +413,7 @@ bool Checkpointer::copy_group(uint16_t slot, uint16_t db, uint64_t hash,
       continue;
     }
     note_row(counts, entry);
-    if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
+    if (batch_->bytes.size() == begin) append_row_header(batch_->bytes);
     const EntryState state = entry->state();
     const bool is_only_for_memory = state.compressed && (is_terse(state) || has_context(state));
     append_row_entry(
@@ -426,8 +421,7 @@ bool Checkpointer::copy_group(uint16_t slot, uint16_t db, uint64_t hash,
         is_only_for_memory ? core_.values().dictionaries()->plain(state, expanded_) : state);
     pack({entry->key(), hash, slot, db}, entry);
   }
-  row.bytes = batch_->bytes.size() - row.offset;
-  batch_->rows.push_back(row);
+  batch_->end_row({slot, db, hash}, begin);
   return true;
 }
 
@@ -522,8 +516,8 @@ void Checkpointer::set_rows_ahead(uint16_t slot, bool ahead) {
   }
 }
 
-void Checkpointer::next_slot() {
-  slot_ += store_.shape().shards;
+void Checkpointer::enter_slot(unsigned slot) {
+  slot_ = slot;
   db_ = 0;
   hash_ = touch_hash_ = 0;
   touch_db_ = 0;

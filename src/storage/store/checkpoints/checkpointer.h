@@ -93,7 +93,7 @@ class Checkpointer {
   void pack(const object::Key& key, Entry* entry);
   void save_counts(uint16_t slot);
   void set_rows_ahead(uint16_t slot, bool ahead);
-  void next_slot();
+  void enter_slot(unsigned slot);
   void send();
   void write_batch();
   void fail(const std::string& reason, std::function<void()> retry);

@@ -2,17 +2,14 @@
 
 #include <utility>
 
+#include "quorate/storage/store/table_scan.h"
+
 namespace quorate::storage {
 namespace {
 
 // These allow a shard about 2.5 MB a second.
 constexpr uint64_t kScrubPauseUs = 100'000;
 constexpr size_t kScrubbedBytes = 256u << 10, kScrubbedRows = 2048, kScrubbedPlaces = 256;
-
-RowKey next_place(const RowKey& at, const StoreShape& shape) {
-  if (at.db + 1U < shape.databases) return {at.slot, static_cast<uint16_t>(at.db + 1), 0};
-  return {static_cast<uint16_t>(at.slot + shape.shards), 0, 0};
-}
 
 }  // namespace
 

@@ -8,6 +8,7 @@
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/store/removal/cache_budget.h"
+#include "quorate/storage/store/table_scan.h"
 
 #include "storage/store/checkpoints/checkpointer.h"
 #include "storage/store/checkpoints/segment_rows.h"
@@ -429,13 +430,10 @@ void Residency::warm() {
   if (core_.counters().cold_rows() == 0 || std::ranges::none_of(store_.pools().all(), has_room))
     return end_warming();
   while (warm_from_.slot < object::kSlots && !is_to_be_warmed(warm_from_.db, warm_from_.slot)) {
-    warm_from_.hash = 0;
-    if (++warm_from_.db < shape.databases) continue;
-    warm_from_.db = 0;
-    warm_from_.slot = static_cast<uint16_t>(warm_from_.slot + shape.shards);
+    warm_from_ = next_place(warm_from_, shape);
   }
   if (warm_from_.slot >= object::kSlots) {
-    warm_from_ = {static_cast<uint16_t>(shape.shard), 0, 0};
+    warm_from_ = PlaceOrder::first(shape);
     warmed_once_ = true;
     return end_warming();
   }
@@ -457,10 +455,8 @@ void Residency::warm() {
         }
         if (more && !rows.empty()) {
           warm_from_.hash = rows.back().key.hash + 1;
-        } else if (++warm_from_.db == store_.shape().databases) {
-          warm_from_ = {static_cast<uint16_t>(warm_from_.slot + store_.shape().shards), 0, 0};
         } else {
-          warm_from_.hash = 0;
+          warm_from_ = next_place(warm_from_, store_.shape());
         }
         warm();
       });

@@ -288,11 +288,7 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   report.undone_swap = commits.undone_swap();
   report.ends = survey->ends;
   report.found_journal = !survey->files.empty();
-  for (const ShardStore* shard : task.shards) {
-    for (unsigned db = 0; db < shard->shape().databases; ++db) {
-      report.keys += shard->keys(static_cast<uint16_t>(db));
-    }
-  }
+  for (const ShardStore* shard : task.shards) report.keys += shard->core().counters().all_keys();
   return report;
 }
 

@@ -35,8 +35,7 @@ Entry* CollectionWriter::put_copy(const object::Key& key, Entry* before, const C
                                   uint64_t expiry_ms) {
   QUORATE_ASSERT(!core_.replicated());
   const object::Dot first = core_.clocks().next(key.slot);
-  const object::Hlc hlc =
-      core_.hlc().next_after(before != nullptr ? before->hlc() : 0, core_.now_ms());
+  const object::Hlc hlc = core_.hlc_after(before);
   const std::string bytes = elements.encode_renewed([&](EntryState& state) {
     state.dot = core_.clocks().issue(key.slot);
     state.hlc = hlc;

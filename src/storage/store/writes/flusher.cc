@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "quorate/object/slot_set.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/key_context.h"
@@ -38,27 +39,24 @@ Flusher::Flusher(ShardStore& store) : store_(store), core_(store.core()) {}
 void Flusher::flush(uint16_t db, const object::SlotSet* of) {
   notify_compression(db);
   if (!core_.table().has_database(db)) return;
-  for (unsigned slot = core_.shape().shard; slot < object::kSlots; slot += core_.shape().shards) {
-    if (of != nullptr && !of->contains(static_cast<uint16_t>(slot))) continue;
-    const SlotCounts& slot_counts = core_.table().counts(db, static_cast<uint16_t>(slot));
+  for (const uint16_t slot : object::slots_of_shard(core_.shape().shard, core_.shape().shards)) {
+    if (of != nullptr && !of->contains(slot)) continue;
+    const SlotCounts& slot_counts = core_.table().counts(db, slot);
     const bool tombstones = core_.replicated() && slot_counts.cold != 0;
     if (slot_counts.live == 0 && slot_counts.resident == 0 && !tombstones) continue;
-    object::Key place;
-    place.slot = static_cast<uint16_t>(slot);
-    place.db = db;
+    const object::Key place{{}, 0, slot, db};
     // The flush covers only the slot's clock, and these keys may show versions beyond it.
-    for (const SeenByKey& ahead : contexts_of(db, place.slot)) {
-      const object::Key key{ahead.name, ahead.hash, place.slot, db};
+    for (const SeenByKey& ahead : contexts_of(db, slot)) {
+      const object::Key key{ahead.name, ahead.hash, slot, db};
       Entry* const entry = core_.find(key);
       if (is_visible(entry) && store_.merger().needs_ranges(key.slot, *entry))
         store_.remove(key, entry);
     }
     const EntryState state = core_.next_state(place, nullptr, kNoValue);
     flush_at_once(place, state);
-    if (store_.log().feed().wants_changes()) publish(db, place.slot, state);
+    if (store_.log().feed().wants_changes()) publish(db, slot, state);
     if (core_.replicated())
-      store_.contexts().note_flushed(db, place.slot,
-                                     store_.contexts().clock_for(place.slot, db).have());
+      store_.contexts().note_flushed(db, slot, store_.contexts().clock_for(slot, db).have());
   }
 }
 
@@ -104,8 +102,7 @@ void Flusher::free_some_detached() {
 // ---- slots that have moved to other nodes
 
 void Flusher::drop_slot(uint16_t slot) {
-  object::Key place;
-  place.slot = slot;
+  const object::Key place{{}, 0, slot};
   EntryState state;
   state.dot = {core_.shape().actor, core_.clocks().next(slot).n - 1};
   store_.log().append(RecordType::dropped, Before::unknown, place, state);
@@ -166,9 +163,7 @@ runtime::Status Flusher::apply(const object::Change& change, bool all_loaded) {
   }
   if (!takes_dot && store_.contexts().flushes_cover_all(change.slot, change.db, *context))
     return {};
-  object::Key place;
-  place.slot = change.slot;
-  place.db = change.db;
+  const object::Key place{{}, 0, change.slot, change.db};
   (void)core_.hlc().observe(change.hlc, core_.now_ms());
   notify_compression(change.db);
   EntryState state;

@@ -48,7 +48,7 @@ object::CausalContext covered_dots(const SlotClocks& clocks, uint16_t slot,
   object::CausalContext of_versions, of_context;
   for (const object::Dot dot : dots) of_versions.add(dot);
   for (const object::CausalContext::Run& run : object.seen.runs()) {
-    if (clocks.covers(slot, object::CausalContext::of({run}))) of_context.add_run(run);
+    if (clocks.covers_run(slot, run)) of_context.add_run(run);
   }
   of_versions.join(of_context);
   return of_versions;
@@ -210,6 +210,14 @@ object::Object Merger::with_state(const object::Key& key, object::Object record,
   return object::merge(record, full.change);
 }
 
+// The state has the dot and timestamp of the change, unless those of the entry are later.
+EntryState Merger::merged_state(const WriteTarget& at, const object::Object& object,
+                                const object::Change& change) {
+  if (at.entry == nullptr || core_.is_later(change.dot, change.hlc, at.entry->state()))
+    return state_for(at, object, change.dot, change.hlc, scratch_);
+  return state_for(at, object, at.entry->dot(), at.entry->hlc(), scratch_);
+}
+
 // The slow path of apply_to_key().
 runtime::Status Merger::apply_merging(WriteTarget at, const object::Change& change) {
   auto delta = object::delta_of(change);
@@ -249,10 +257,7 @@ runtime::Status Merger::apply_merging(WriteTarget at, const object::Change& chan
   const object::Object after = is_state
                                    ? with_state(at.key, core_.values().object_of(at.before), *delta)
                                    : with_change(at, *delta);
-  const bool later =
-      at.entry == nullptr || core_.is_later(change.dot, change.hlc, at.entry->state());
-  const EntryState state = state_for(at, after, later ? change.dot : at.entry->dot(),
-                                     later ? change.hlc : at.entry->hlc(), scratch_);
+  const EntryState state = merged_state(at, after, change);
   core_.clocks().join(at.key.slot, delta->dots);
   log_state(at, state, delta->dots);
   core_.store(at, state);
@@ -275,10 +280,7 @@ void Merger::apply_to_element(WriteTarget& at, const object::Delta& delta,
   }
   object::Object after = object::merge(record, delta.change);
   after.seen = {};
-  const bool later =
-      at.entry == nullptr || core_.is_later(change.dot, change.hlc, at.entry->state());
-  const EntryState state = state_for(at, after, later ? change.dot : at.entry->dot(),
-                                     later ? change.hlc : at.entry->hlc(), scratch_);
+  const EntryState state = merged_state(at, after, change);
   core_.clocks().join(at.key.slot, delta.dots);
   log_state(at, state, delta.dots);
   remember_superseded(at, core_.store(at, state), delta.change.seen);
@@ -331,10 +333,7 @@ runtime::Status Merger::unite(WriteTarget& at, const object::Delta& whole,
   const object::Object both =
       object::at_rest(object::unite(core_.values().object_of(at.entry), whole.change),
                       store_.contexts().clock_for(at.key.slot, at.key.db));
-  const bool later =
-      at.entry == nullptr || core_.is_later(change.dot, change.hlc, at.entry->state());
-  const EntryState state = state_for(at, both, later ? change.dot : at.entry->dot(),
-                                     later ? change.hlc : at.entry->hlc(), scratch_);
+  const EntryState state = merged_state(at, both, change);
   store_.log().feed().will_drop(at.key);  // it may undo what an unfinished transfer has removed
   store_.log().feed().will_write(RecordType::joined, at.key, {});
   core_.store(at, state);
@@ -349,10 +348,7 @@ void Merger::join(const object::Key& key, Entry* before, const object::Object& f
   if (!store_joined(key, before, full, dot, hlc)) return;
   std::string object;
   full.encode(object);
-  EntryState logged;
-  logged.dot = dot;
-  logged.hlc = hlc;
-  store_.log().append(RecordType::joined, Before::unknown, key, logged, object);
+  store_.log().append(RecordType::joined, Before::unknown, key, {Form::raw, dot, hlc}, object);
 }
 
 bool Merger::store_joined(const object::Key& key, Entry* entry, const object::Object& full,

@@ -35,8 +35,7 @@ ObjectWriter::ObjectWriter(ShardStore& store) : store_(store), core_(store.core(
 template <class MakeDelta>
 Entry* ObjectWriter::change_object(WriteTarget& at, MakeDelta&& make_delta) {
   const object::Object object = core_.values().object_of(at.before);
-  const object::Hlc hlc =
-      core_.hlc().next_after(at.entry != nullptr ? at.entry->hlc() : 0, core_.now_ms());
+  const object::Hlc hlc = core_.hlc_after(at.entry);
   return commit_delta(at, object, make_delta(object, core_.clocks().next(at.key.slot), hlc), hlc);
 }
 
@@ -78,7 +77,7 @@ Entry* ObjectWriter::write(WriteTarget& at, const NewValue& value) {
 // The delta supersedes the whole slot clock instead of listing each element. The totals of counters
 // are forgotten, as in a flush (counter.h).
 Entry* ObjectWriter::replace_collection(WriteTarget& at, const NewValue& value) {
-  const object::Hlc hlc = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
+  const object::Hlc hlc = core_.hlc_after(at.entry);
   const object::Dot dot = core_.clocks().next(at.key.slot);
   store_.log().feed().will_drop(at.key);
   object::Object left;
@@ -99,7 +98,7 @@ Entry* ObjectWriter::replace_collection(WriteTarget& at, const NewValue& value) 
 Entry* ObjectWriter::set_expiry(WriteTarget& at, uint64_t expiry_ms,
                                 object::MayConflict may_conflict) {
   const object::Object object = core_.values().object_of(at.before);
-  const object::Hlc now = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
+  const object::Hlc now = core_.hlc_after(at.entry);
   const object::Hlc hlc = may_conflict == object::MayConflict::yes
                               ? object::hlc_just_after(hlc_of_value(object, core_.actors()))
                               : now;
@@ -114,7 +113,7 @@ Entry* ObjectWriter::amend(const object::Key& key, Entry* before, std::string_vi
   WriteTarget at = core_.target(key, before, id);
   QUORATE_ASSERT(core_.replicated() && at.before.has_value());
   const object::Object object = core_.values().object_of(at.before);
-  const object::Hlc now = core_.hlc().next_after(before->hlc(), core_.now_ms());
+  const object::Hlc now = core_.hlc_after(before);
   const object::Hlc hlc =
       payload ? now : object::hlc_just_after(hlc_of_value(object, core_.actors()));
   const object::Dot dot = core_.clocks().next(key.slot);
@@ -125,7 +124,7 @@ Entry* ObjectWriter::amend(const object::Key& key, Entry* before, std::string_vi
 std::expected<int64_t, object::CounterError> ObjectWriter::increment(
     WriteTarget& at, int64_t amount, object::MayConflict may_conflict) {
   const object::Object object = core_.values().object_of(at.before);
-  const object::Hlc hlc = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
+  const object::Hlc hlc = core_.hlc_after(at.entry);
   const auto done = object::increment(object, core_.actors(), core_.clocks().next(at.key.slot), hlc,
                                       amount, may_conflict);
   if (!done) return std::unexpected(done.error());
@@ -135,8 +134,7 @@ std::expected<int64_t, object::CounterError> ObjectWriter::increment(
 
 bool ObjectWriter::increment_to(WriteTarget& at, const object::Decimal& sum) {
   const object::Object object = core_.values().object_of(at.before);
-  const object::Hlc hlc =
-      core_.hlc().next_after(at.entry != nullptr ? at.entry->hlc() : 0, core_.now_ms());
+  const object::Hlc hlc = core_.hlc_after(at.entry);
   const auto delta =
       object::increment_to(object, core_.actors(), core_.clocks().next(at.key.slot), hlc, sum);
   if (delta) commit_delta(at, object, *delta, hlc);

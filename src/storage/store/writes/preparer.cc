@@ -69,11 +69,7 @@ void Preparer::lend(const object::Key& key, OwnedEntry entry, const object::Caus
     const Collection& elements = *before->collection();
     std::string bytes(elements.encoded_bytes(), '\0');
     elements.encode(bytes.data());
-    EntryState head;
-    head.dot = before->dot();
-    head.hlc = before->hlc();
-    head.expiry_ms = before->expiry_ms();
-    entry.reset(Entry::make(key.name, head, core_.unpack(bytes)));
+    entry.reset(Entry::make(key.name, before->state(), core_.unpack(bytes)));
   } else if (before == nullptr) {
     before = core_.exchange(key, nullptr, Entry::make(key.name, EntryState{Form::tombstone}));
   }

@@ -96,6 +96,8 @@ class Merger {
   object::Object with_change(const WriteTarget& at, const object::Delta& delta) const;
   object::Object with_state(const object::Key& key, object::Object record,
                             const object::Delta& full) const;
+  EntryState merged_state(const WriteTarget& at, const object::Object& object,
+                          const object::Change& change);
   runtime::Status apply_merging(WriteTarget at, const object::Change& change);
   void apply_to_element(WriteTarget& at, const object::Delta& delta, const object::Change& change);
   bool merges_in_place(const Entry* entry) const;

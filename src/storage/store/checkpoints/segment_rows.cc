@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/value/stored_object.h"
 
@@ -50,24 +51,23 @@ struct Descriptor {
   ElementRange range;
   SavedSegment segment;
   object::CausalContext dots;
+
+  // The key of the row has the owner's slot and the segment's number.
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(kSegmentFormat), self.owner.db, wire::fixed(self.owner.hash), self.range.from,
+       self.range.until, self.segment.bytes);
+    if (!io.has_more(self.segment.sum.has_value())) return;
+    ElementSum sum = self.segment.sum.value_or(ElementSum{});
+    io(sum.count, wire::fixed(sum.digest), self.dots);
+    io.assign(self.segment.sum, std::optional(sum));
+  }
 };
 
 std::optional<Descriptor> decode_descriptor(const RowStore::Row& row) {
-  object::ByteReader in(row.value);
-  if (row.damaged || in.byte() != kSegmentFormat) return std::nullopt;
-  Descriptor read;
-  read.owner.slot = static_cast<uint16_t>(row.key.slot - kDescriptorSlots);
-  read.owner.db = static_cast<uint16_t>(in.varint());
-  read.owner.hash = in.fixed64();
-  read.range.from = in.sized();
-  read.range.until = in.sized();
-  read.segment.number = static_cast<uint32_t>(row.key.hash & kSegmentNumberMax);
-  read.segment.bytes = in.varint();
-  if (in.remaining() > 0) {
-    read.segment.sum = ElementSum{in.varint(), in.fixed64()};
-    read.dots = object::CausalContext::read_from(in);
-  }
-  if (!in.finished()) return std::nullopt;
+  auto read = wire::decode<Descriptor>(row.value);
+  if (row.damaged || !read) return std::nullopt;
+  read->owner.slot = static_cast<uint16_t>(row.key.slot - kDescriptorSlots);
+  read->segment.number = static_cast<uint32_t>(row.key.hash & kSegmentNumberMax);
   return read;
 }
 
@@ -259,21 +259,8 @@ bool is_head_row(std::string_view row) {
 std::string encode_segment_descriptor(const SegmentDirectory& directory,
                                       SegmentDirectory::Segments::const_iterator segment,
                                       const object::CausalContext& dots) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  const ElementRange range = directory.range_of(segment);
-  out.byte(kSegmentFormat);
-  out.varint(directory.row.db);
-  out.fixed64(directory.row.hash);
-  out.sized(range.from);
-  out.sized(range.until);
-  out.varint(segment->second.bytes);
-  if (const auto& sum = segment->second.sum) {
-    out.varint(sum->count);
-    out.fixed64(sum->digest);
-    dots.write_to(out);
-  }
-  return bytes;
+  return wire::encode(
+      Descriptor{directory.row, directory.range_of(segment), segment->second, dots});
 }
 
 void widen_spans(object::CausalContext& spans, const object::CausalContext& other) {

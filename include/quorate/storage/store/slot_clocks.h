@@ -183,7 +183,6 @@ class SlotClocks {
     saved_[slot / shards_] = own_[slot / shards_];
     others_changed_[slot / shards_] = false;
   }
-  object::ActorId actor() const { return actor_; }
 
  private:
   static constexpr size_t kRunsMax = 512;  // per context; each incarnation of a node needs a run

@@ -28,7 +28,6 @@ void CheckpointBatch::clear() {
   stale.clear();
   removed.clear();
   swept.clear();
-  journal_position = 0;
   disk.reset();
   slots_end = 0;
   last = sweep_failed = false;

@@ -44,7 +44,6 @@ struct CheckpointBatch {
   std::vector<Removed> removed;  // tombstones to forget after the commit
   std::vector<uint16_t> swept;   // complete slots whose unused segments are to be erased
   bool sweep_failed = false;
-  uint64_t journal_position = 0;             // the journal must be synced up to here before write()
   unsigned slots_end = 0;                    // slots below are complete
   std::optional<RowStore::Statistics> disk;  // after the commit
   bool last = false;

@@ -528,13 +528,12 @@ void Checkpointer::enter_slot(unsigned slot) {
 
 void Checkpointer::send() {
   batch_->slots_end = std::min<unsigned>(slot_, object::kSlots);
-  batch_->journal_position = store_.journal().end_position();
   memory_bytes_ = batch_->memory_bytes();
   core_.statistics().checkpoint_rows_last += batch_->rows.size();
   if (batch_->empty()) return committed({});
   // The write-ahead rule: rows must not reach the disk before the journal records of their changes.
   if (runtime::mutant(runtime::Mutant::checkpoint_ahead)) return write_batch();
-  store_.syncs().when_synced(batch_->journal_position, [this] {
+  store_.syncs().when_synced(store_.journal().end_position(), [this] {
     store_.commit_records().dependencies().when_durable([this] { write_batch(); });
   });
 }

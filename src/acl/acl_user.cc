@@ -1,7 +1,6 @@
 #include "quorate/acl/acl_user.h"
 
 #include <algorithm>
-#include <fmt/format.h>
 #include <span>
 
 #include "quorate/acl/acl_text.h"

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "quorate/cluster/node_id.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::cluster {

@@ -2,10 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <functional>
 #include <utility>
 
-#include "quorate/cluster/node_id.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/words.h"
 

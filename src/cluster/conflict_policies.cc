@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "quorate/object/codec.h"
-
 namespace quorate::cluster {
 namespace {
 

@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "quorate/cluster/node_id.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/wire.h"

@@ -1,9 +1,6 @@
 #include "quorate/cluster/data_format.h"
 
 #include <algorithm>
-#include <string>
-
-#include "quorate/cluster/node_id.h"
 
 namespace quorate::cluster {
 

@@ -1,7 +1,6 @@
 #include "quorate/cluster/database_map.h"
 
 #include <numeric>
-#include <string>
 #include <utility>
 
 #include "quorate/object/codec.h"

@@ -1,7 +1,6 @@
 #include "quorate/cluster/followed_master.h"
 
 #include <charconv>
-#include <utility>
 
 namespace quorate::cluster {
 namespace {

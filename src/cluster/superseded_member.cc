@@ -2,8 +2,6 @@
 
 #include <string>
 
-#include "quorate/cluster/node_id.h"
-
 namespace quorate::cluster {
 namespace {
 

@@ -8,7 +8,6 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/cluster/data_format.h"
-#include "quorate/cluster/followed_master.h"
 #include "quorate/config/config_directives.h"
 
 namespace quorate::server {

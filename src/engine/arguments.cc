@@ -7,8 +7,6 @@
 #include <charconv>
 #include <cmath>
 #include <cstdlib>
-#include <fmt/format.h>
-#include <iterator>
 #include <string>
 
 #include "quorate/object/counter.h"

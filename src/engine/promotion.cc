@@ -1,9 +1,7 @@
 #include "quorate/engine/promotion.h"
 
 #include "quorate/cluster/followed_master.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

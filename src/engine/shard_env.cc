@@ -3,8 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::redis {
 namespace {
 

@@ -1,7 +1,5 @@
 #include "quorate/engine/watch_version.h"
 
-#include <array>
-#include <charconv>
 #include <fmt/format.h>
 
 #include "quorate/coordinator/election/terms.h"

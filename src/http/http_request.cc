@@ -1,6 +1,5 @@
 #include "http/http_request.h"
 
-#include <algorithm>
 #include <boost/beast/core/detail/base64.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>

@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/readiness.h"

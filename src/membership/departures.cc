@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "quorate/membership/own_record.h"
-#include "quorate/runtime/log.h"
 
 #include "membership/moves.h"
 

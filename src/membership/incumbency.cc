@@ -1,8 +1,5 @@
 #include "membership/incumbency.h"
 
-#include "quorate/cluster/node_id.h"
-#include "quorate/runtime/log.h"
-
 namespace quorate::server {
 
 using cluster::ClusterView;

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "quorate/membership/own_record.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 

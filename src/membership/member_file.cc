@@ -1,7 +1,5 @@
 #include "membership/member_file.h"
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::server {
 namespace {
 

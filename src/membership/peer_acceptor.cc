@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::server {
 namespace {
 

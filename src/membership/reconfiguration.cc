@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "membership/gossip_lane.h"

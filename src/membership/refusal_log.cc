@@ -4,7 +4,6 @@
 
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/membership/own_record.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -1,6 +1,5 @@
 #include "membership/restore_watch.h"
 
-#include <algorithm>
 #include <string>
 
 #include "quorate/cluster/configuration.h"

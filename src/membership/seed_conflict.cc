@@ -5,8 +5,6 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::server {
 namespace {
 

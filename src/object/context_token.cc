@@ -1,7 +1,6 @@
 #include "quorate/object/context_token.h"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <ranges>
 

@@ -1,8 +1,6 @@
 #include "quorate/object/counter.h"
 
 #include <algorithm>
-#include <charconv>
-#include <string>
 
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/words.h"

@@ -1,7 +1,6 @@
 #include "quorate/object/string_object.h"
 
 #include <algorithm>
-#include <string>
 
 #include "quorate/object/hyperloglog.h"
 

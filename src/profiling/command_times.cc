@@ -4,7 +4,6 @@
 #include <array>
 #include <atomic>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"
 
 namespace quorate::redis {

@@ -8,7 +8,6 @@
 
 #include "quorate/engine/shard_env.h"
 #include "quorate/object/codec.h"
-#include "quorate/profiling/command_times.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {

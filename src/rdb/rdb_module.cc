@@ -4,7 +4,6 @@
 #include <bit>
 #include <fmt/format.h>
 #include <string>
-#include <string_view>
 #include <utility>
 
 namespace quorate::redis {

@@ -1,7 +1,6 @@
 #include "quorate/rdb/rdb_output.h"
 
 #include <bit>
-#include <utility>
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/byte_order.h"

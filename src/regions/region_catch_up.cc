@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "quorate/runtime/join.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -1,10 +1,8 @@
 #include "regions/region_registrar.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "quorate/engine/ask_control.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -1,7 +1,6 @@
 #include "regions/region_routes.h"
 
 #include <map>
-#include <utility>
 
 namespace quorate::redis {
 

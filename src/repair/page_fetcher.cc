@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "quorate/repair/slot_source.h"
-
 namespace quorate::repair {
 namespace {
 

@@ -1,8 +1,6 @@
 #include "quorate/repair/range_puller.h"
 
-#include <algorithm>
 #include <functional>
-#include <iterator>
 
 #include "repair/range_transfer.h"
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"

@@ -4,10 +4,8 @@
 #include <string>
 #include <utility>
 
-#include "quorate/object/codec.h"
 #include "quorate/repair/slot_messages.h"
 #include "quorate/runtime/join.h"
-#include "quorate/runtime/log.h"
 #include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {

@@ -5,8 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "quorate/repair/slot_source.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/memory/store_compression.h"
 

@@ -5,7 +5,6 @@
 #include <mutex>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::runtime {

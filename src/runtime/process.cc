@@ -1,6 +1,5 @@
 #include "quorate/runtime/process.h"
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -12,7 +11,6 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
-#include <optional>
 #include <pthread.h>
 #include <random>
 #include <sched.h>

@@ -4,7 +4,6 @@
 #include <cmath>
 #include <fmt/format.h>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/readable_numbers.h"
 
 namespace quorate::runtime {

@@ -7,8 +7,6 @@
 #include <cstdlib>
 #include <openssl/rand.h>
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::runtime {
 namespace {
 

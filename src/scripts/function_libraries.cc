@@ -3,12 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/engine/shard_env.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::redis {

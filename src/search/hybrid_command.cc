@@ -2,7 +2,6 @@
 //
 // A shard's part is the parts (query/hits.h) of the two queries, each with its size before it.
 #include <algorithm>
-#include <array>
 #include <functional>
 #include <map>
 #include <utility>

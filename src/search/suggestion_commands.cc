@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cmath>
 #include <set>
-#include <utility>
 
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"

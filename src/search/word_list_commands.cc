@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/object/key.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/search/shard_search.h"

@@ -6,7 +6,6 @@
 
 #include "quorate/config/access.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
 
 #include "server/tls_changes.h"
 

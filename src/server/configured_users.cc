@@ -8,11 +8,9 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/acl/acl_user.h"
-#include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/imported_users.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -2,10 +2,8 @@
 
 #include <cerrno>
 
-#include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/runtime/events.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/remove_tree.h"
 #include "quorate/storage/lmdb/row_store.h"
 

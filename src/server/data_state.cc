@@ -1,7 +1,6 @@
 #include "server/data_state.h"
 
 #include <array>
-#include <string>
 #include <string_view>
 #include <utility>
 

@@ -10,7 +10,6 @@
 
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
-#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 #include "server/each_shard.h"

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "quorate/runtime/log.h"
-
 #include "server/each_shard.h"
 
 namespace quorate::server {

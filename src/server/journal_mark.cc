@@ -7,7 +7,6 @@
 
 #include "quorate/object/key.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::server {

@@ -2,8 +2,6 @@
 
 #include <cerrno>
 
-#include "quorate/runtime/log.h"
-
 #include "server/settings_of.h"
 
 namespace quorate::server {

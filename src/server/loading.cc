@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/progress.h"
 
 namespace quorate::server {

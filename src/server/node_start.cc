@@ -4,7 +4,6 @@
 
 #include "quorate/config/access.h"
 #include "quorate/runtime/process.h"
-#include "quorate/runtime/resource_limits.h"
 
 #include "server/node_impl.h"
 

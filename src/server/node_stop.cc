@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
-#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 #include "server/node_impl.h"

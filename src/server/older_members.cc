@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <optional>
-#include <string>
 #include <string_view>
 
 #include "quorate/cluster/data_format.h"

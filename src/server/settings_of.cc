@@ -1,16 +1,13 @@
 #include "server/settings_of.h"
 
 #include <algorithm>
-#include <array>
 
 #include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/peer_handshake.h"
-#include "quorate/config/config_values.h"
 #include "quorate/config/memory_limits.h"
 #include "quorate/membership/own_record.h"
 #include "quorate/runtime/connector.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/resource_limits.h"
 #include "quorate/storage/store/checkpoints/disk_budget.h"
 #include "quorate/storage/store/removal/cache_budget.h"

@@ -1,10 +1,8 @@
 #include "server/shard_thread.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "quorate/regions/shard_regions.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/session/session_table.h"
 #include "quorate/storage/store/memory/defragmenter.h"

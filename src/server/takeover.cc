@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/rdb/rdb_file.h"
-#include "quorate/runtime/log.h"
 
 #include "server/setting_aside.h"
 

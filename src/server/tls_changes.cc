@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/config/config_values.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::server {

@@ -6,13 +6,11 @@
 #include <utility>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/database_move.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/promotion.h"

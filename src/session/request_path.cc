@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <optional>
 
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/tracking.h"

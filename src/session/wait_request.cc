@@ -1,7 +1,6 @@
 #include "quorate/session/wait_request.h"
 
 #include <algorithm>
-#include <functional>
 #include <memory>
 #include <utility>
 

@@ -1,13 +1,11 @@
 #include "quorate/snapshot/snapshot_dump.h"
 
-#include <algorithm>
 #include <array>
 #include <deque>
 #include <optional>
 #include <string>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/scripts/function_libraries.h"
 
 namespace quorate::redis {

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"

@@ -2,8 +2,6 @@
 #include <algorithm>
 #include <array>
 #include <fmt/format.h>
-#include <iterator>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,11 +16,9 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/hex.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"

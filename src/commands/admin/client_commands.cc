@@ -1,10 +1,8 @@
 // CLIENT and its subcommands. Source: Redis 7.2 networking.c.
 #include <algorithm>
 #include <array>
-#include <fmt/format.h>
 #include <iterator>
 #include <numeric>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>

@@ -17,7 +17,6 @@
 #include "quorate/engine/cluster_admin.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"

@@ -2,7 +2,6 @@
 // server.c.
 #include <array>
 
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"

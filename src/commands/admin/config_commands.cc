@@ -16,7 +16,6 @@
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/table/command_table.h"

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "quorate/commands/admin/info_section.h"
-#include "quorate/commands/admin/readiness.h"
 #include "quorate/engine/container_rule.h"
 #include "quorate/object/counter.h"
 #include "quorate/runtime/readable_numbers.h"

@@ -14,7 +14,6 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/value/key_context.h"
-#include "quorate/storage/value/stored_object.h"
 
 #include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"

@@ -1,6 +1,4 @@
 // DYN.EVENTS, which reads this node's copy of the cluster's event log.
-#include <string_view>
-#include <utility>
 #include <vector>
 
 #include "quorate/engine/arguments.h"

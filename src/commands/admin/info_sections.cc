@@ -1,9 +1,7 @@
 // The sections of INFO, in Redis's order, and their fields.
 #include <algorithm>
-#include <array>
 #include <fmt/format.h>
 #include <iterator>
-#include <utility>
 
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"

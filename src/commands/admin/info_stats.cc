@@ -1,7 +1,6 @@
 #include "commands/admin/info_stats.h"
 
 #include <algorithm>
-#include <array>
 #include <fmt/format.h>
 #include <string_view>
 

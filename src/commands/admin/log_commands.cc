@@ -9,9 +9,7 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/profiling/command_times.h"

@@ -14,7 +14,6 @@
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

@@ -9,7 +9,6 @@
 
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"

@@ -9,7 +9,6 @@
 #include "quorate/acl/acl_users.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::redis {
 

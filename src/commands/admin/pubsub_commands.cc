@@ -1,5 +1,4 @@
 // The Pub/Sub commands. Source: Redis 7.2 pubsub.c.
-#include <algorithm>
 #include <array>
 #include <memory>
 #include <set>
@@ -13,7 +12,6 @@
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"

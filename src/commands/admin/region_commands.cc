@@ -1,14 +1,10 @@
 // DYN.REGIONS, and DYN.LINK, with which other regions send their requests. DYN.WAIT is beside WAIT.
-#include <algorithm>
-#include <array>
-#include <utility>
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
-#include "quorate/runtime/log.h"
 
 #include "commands/generic/reply_parts.h"
 

@@ -2,13 +2,11 @@
 // link itself is in psync/replica/master_link.cc. Source: Redis 7.2 replication.c.
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/left_out.h"
 #include "quorate/commands/admin/sentinel.h"
 #include "quorate/dispatch/routing/node_requests.h"
@@ -18,7 +16,6 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/promotion.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"

@@ -1,9 +1,7 @@
 // REPLCONF, SYNC and PSYNC, which Redis replicas and tools send to replicate this node or to
 // download an RDB file (redis-cli --rdb). The stream itself is in
 // psync/master/replication_stream.cc. Source: Redis 7.2 replication.c.
-#include <algorithm>
 #include <memory>
-#include <span>
 #include <string>
 #include <utility>
 

@@ -1,6 +1,5 @@
 // CLIENT TRACKING and the other subcommands for client-side caching. Source: Redis 7.2 networking.c
 // and tracking.c.
-#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,7 +10,6 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/session_table.h"
 
 #include "commands/generic/reply_parts.h"

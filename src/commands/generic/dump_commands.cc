@@ -1,6 +1,5 @@
 // DUMP and RESTORE, and DYN.DUMP and DYN.RESTORE, which transfer large values in pieces. Source:
 // Redis 7.2 cluster.c.
-#include <algorithm>
 #include <optional>
 #include <string>
 

@@ -2,12 +2,9 @@
 //
 // The reported encodings are those that Redis would choose for the same value, because client
 // libraries and tests rely on them.
-#include <algorithm>
 #include <array>
-#include <string>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"

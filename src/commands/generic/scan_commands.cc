@@ -15,12 +15,10 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/key_walk.h"
-#include "quorate/engine/read_key.h"
 #include "quorate/engine/scan_pass.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
-#include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/key_removal.h"
 
 #include "commands/generic/spec_forms.h"

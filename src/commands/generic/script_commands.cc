@@ -13,7 +13,6 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <variant>
 
 #include "quorate/runtime/join.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"

@@ -4,7 +4,6 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/events.h"
-#include "quorate/runtime/log.h"
 
 #include "coordinator/election/group_table.h"
 

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/runtime/log.h"
-
 namespace quorate::coordinator {
 
 namespace {

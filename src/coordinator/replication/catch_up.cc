@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::coordinator {
 namespace {

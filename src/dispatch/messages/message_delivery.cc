@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

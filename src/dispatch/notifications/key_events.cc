@@ -8,7 +8,6 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/turn_effects.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
-#include <iterator>
 
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/engine/shard_env.h"

@@ -1,11 +1,9 @@
 #include "quorate/dispatch/routing/request_checks.h"
 
 #include <algorithm>
-#include <array>
 #include <string>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"

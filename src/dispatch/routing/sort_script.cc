@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/error_reply.h"

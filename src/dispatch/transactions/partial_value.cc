@@ -5,7 +5,6 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/storage/store/consensus/election_store.h"

@@ -2,14 +2,12 @@
 
 #include <optional>
 #include <ranges>
-#include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
-#include "quorate/runtime/log.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 
 #include "dispatch/transactions/loose_commit.h"

@@ -1,7 +1,5 @@
 #include "dispatch/transactions/spill_applier.h"
 
-#include <algorithm>
-
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/command_runner.h"

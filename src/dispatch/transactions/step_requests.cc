@@ -1,7 +1,6 @@
 #include "dispatch/transactions/step_requests.h"
 
 #include <ranges>
-#include <string_view>
 #include <utility>
 
 #include "quorate/engine/dispatch_env.h"

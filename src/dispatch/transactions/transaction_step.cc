@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "quorate/dispatch/listeners/key_waits.h"
-#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"

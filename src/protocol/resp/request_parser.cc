@@ -1,7 +1,6 @@
 #include "quorate/protocol/resp/request_parser.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstring>
 #include <fmt/format.h>
 #include <utility>

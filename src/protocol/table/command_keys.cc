@@ -1,6 +1,5 @@
 // Finds the keys of a call by its command's key specs, as Redis 7.2's getKeysUsingKeySpecs (db.c).
 #include <algorithm>
-#include <charconv>
 
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/migrate_options.h"

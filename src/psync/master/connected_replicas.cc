@@ -4,7 +4,6 @@
 #include <span>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 namespace quorate::redis {

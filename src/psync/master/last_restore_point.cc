@@ -3,7 +3,6 @@
 #include <string>
 #include <vector>
 
-#include "quorate/cluster/followed_master.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/runtime/words.h"
 

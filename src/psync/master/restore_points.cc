@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <string_view>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/object/counter.h"
 #include "quorate/runtime/events.h"
 

@@ -1,7 +1,5 @@
 #include "quorate/psync/remote/server_url.h"
 
-#include <utility>
-
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/words.h"
 

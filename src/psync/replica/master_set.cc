@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/engine/shard_env.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/words.h"
 #include "quorate/session/internal/propagated_command.h"

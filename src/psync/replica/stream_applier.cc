@@ -1,7 +1,6 @@
 #include "psync/replica/stream_applier.h"
 
 #include <algorithm>
-#include <iterator>
 
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"

@@ -1,7 +1,6 @@
 #include "search/base/value.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <cstdint>
 #include <fmt/format.h>

@@ -3,7 +3,6 @@
 #include <cmath>
 #include <utility>
 
-#include "quorate/object/key.h"
 #include "quorate/protocol/resp/command_text.h"
 
 #include "search/base/argument_reader.h"

@@ -1,6 +1,5 @@
 #include "search/shard/live_index.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"

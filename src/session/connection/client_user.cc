@@ -4,13 +4,11 @@
 #include <utility>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/shard_env.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

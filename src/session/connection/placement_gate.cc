@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <fmt/ranges.h>
-#include <utility>
 
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
@@ -13,7 +12,6 @@
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
-#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

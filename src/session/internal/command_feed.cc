@@ -3,12 +3,10 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/runtime/log.h"
 #include "quorate/session/internal/propagated_command.h"
 
 namespace quorate::redis {

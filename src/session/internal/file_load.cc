@@ -11,7 +11,6 @@
 
 #include "quorate/cluster/left_out.h"
 #include "quorate/dispatch/transactions/key_lock.h"
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/shard_env.h"
@@ -22,7 +21,6 @@
 #include "quorate/rdb/rdb_value.h"
 #include "quorate/rdb/value_check.h"
 #include "quorate/rdb/value_pieces.h"
-#include "quorate/runtime/log.h"
 #include "quorate/scripts/function_libraries.h"
 
 #include "session/internal/command_feed.h"

@@ -5,7 +5,6 @@
 #include <expected>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/messages/outbox.h"

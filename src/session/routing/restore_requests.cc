@@ -2,11 +2,9 @@
 
 #include <memory>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/session/routing/piece_restore.h"

@@ -2,7 +2,6 @@
 
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/scripts/script_boundary.h"
 
 namespace quorate::redis {
 

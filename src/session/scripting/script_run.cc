@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "quorate/acl/access_control.h"
-#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"

@@ -5,14 +5,11 @@
 #include <utility>
 
 #include "quorate/dispatch/colocation/key_mover.h"
-#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
-#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/transactions/keyspace_read.h"
 #include "quorate/dispatch/transactions/locked_commands.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
-#include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/session/scripting/script_run.h"
 

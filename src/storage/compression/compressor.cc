@@ -4,7 +4,6 @@
 #include <optional>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/value/entry_codec.h"
 

@@ -1,12 +1,10 @@
 #include "quorate/storage/compression/dictionaries.h"
 
-#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/wire.h"
-#include "quorate/runtime/log.h"
 #include "quorate/storage/value/key_context.h"
 
 #include "storage/value/terse_collection.h"

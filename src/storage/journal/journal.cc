@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <deque>
 #include <fmt/format.h>
 #include <new>
 #include <optional>
@@ -15,7 +14,6 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/events.h"
-#include "quorate/runtime/log.h"
 
 #include "storage/journal/journal_segment.h"
 

@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "quorate/runtime/crc32c.h"
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 namespace quorate::storage {
 namespace {

@@ -6,7 +6,6 @@
 #include <lmdb.h>
 #include <optional>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "storage/lmdb/lmdb_page.h"

@@ -1,12 +1,10 @@
 #include "quorate/storage/store/portion_load.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
 #include "quorate/runtime/join.h"
 #include "quorate/storage/store/shard_store.h"
-#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {

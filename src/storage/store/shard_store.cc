@@ -7,7 +7,6 @@
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/memory/memory_waiters.h"
 #include "quorate/storage/store/recovery/commit_records.h"
-#include "quorate/storage/store/removal/cache_budget.h"
 #include "quorate/storage/store/removal/key_pools.h"
 #include "quorate/storage/store/removal/memory_shares.h"
 #include "quorate/storage/value/stored_object.h"

@@ -1,8 +1,6 @@
 #include "quorate/storage/value/element_ranges.h"
 
-#include <algorithm>
 #include <array>
-#include <utility>
 
 #include "quorate/object/codec.h"
 

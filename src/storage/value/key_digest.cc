@@ -1,6 +1,5 @@
 #include "quorate/storage/value/key_digest.h"
 
-#include "quorate/object/key.h"
 #include "quorate/storage/value/collection.h"
 #include "quorate/storage/value/key_context.h"
 

@@ -1,6 +1,5 @@
 #include "quorate/tools/backup/backup_index.h"
 
-#include <algorithm>
 #include <array>
 #include <fmt/format.h>
 

@@ -3,14 +3,12 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/remote/import_ops.h"
-#include "quorate/psync/remote/reply_parts.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/utc_time.h"
 #include "quorate/session/internal/propagated_command.h"

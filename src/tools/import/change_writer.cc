@@ -1,6 +1,5 @@
 #include "tools/import/change_writer.h"
 
-#include <algorithm>
 #include <array>
 #include <boost/unordered/unordered_flat_map.hpp>
 

@@ -14,7 +14,6 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/tools/import/import_tool.h"
 

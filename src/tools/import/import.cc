@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/engine/arguments.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/reply_parts.h"

@@ -4,7 +4,6 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/quoted_text.h"
-#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/reply_parts.h"
 
 namespace quorate::redis {

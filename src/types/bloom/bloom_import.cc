@@ -1,9 +1,6 @@
 // Reads and compares the Bloom filters of other servers, for --import and --compare.
-#include <string>
 #include <string_view>
 #include <vector>
-
-#include "quorate/psync/remote/reply_parts.h"
 
 #include "types/bloom/bloom_shape.h"
 #include "types/bloom/bloom_type.h"

@@ -4,8 +4,6 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/psync/remote/reply_parts.h"
-
 #include "types/cuckoo/cuckoo_ref.h"
 #include "types/cuckoo/cuckoo_type.h"
 #include "types/module_type.h"

@@ -1,6 +1,5 @@
 // The JSON commands that read values of any type, strings and objects.
 #include <algorithm>
-#include <array>
 #include <map>
 #include <set>
 #include <string>

@@ -14,7 +14,6 @@
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
-#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/list/list_ref.h"

@@ -3,7 +3,6 @@
 // Redis commands address list elements by index, so ListWriter computes each element's index in the
 // replica's copy. At every step, the copy equals the local list plus the elements that are still to
 // be removed, minus those that are still to be added.
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>

@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"

@@ -1,7 +1,6 @@
 #include "types/stream/stream_options.h"
 
 #include <algorithm>
-#include <charconv>
 #include <fmt/format.h>
 #include <vector>
 

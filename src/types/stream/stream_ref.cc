@@ -1,6 +1,5 @@
 #include "quorate/types/stream/stream_ref.h"
 
-#include <algorithm>
 #include <cstring>
 #include <utility>
 #include <vector>

@@ -11,10 +11,8 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/set_options.h"
-#include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/types/string/string_ref.h"
 
 #include "types/command_parts.h"
 #include "types/string/string_type.h"

@@ -7,7 +7,6 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/protocol/table/spec_parts.h"
 
 #include "types/command_parts.h"
 #include "types/string/string_type.h"

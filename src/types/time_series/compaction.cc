@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "quorate/dispatch/notifications/key_events.h"
-#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/object/codec.h"
 #include "quorate/types/time_series/renaming.h"

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/speculation.h"

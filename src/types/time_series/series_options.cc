@@ -1,9 +1,7 @@
 #include "types/time_series/series_options.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
-#include <utility>
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"

@@ -2,8 +2,6 @@
 #include <algorithm>
 #include <functional>
 #include <span>
-#include <string>
-#include <utility>
 #include <vector>
 
 #include "quorate/engine/arguments.h"

@@ -1,6 +1,5 @@
 #include "quorate/types/vector_set/vector_argument.h"
 
-#include <charconv>
 #include <cmath>
 #include <cstring>
 #include <fmt/format.h>

@@ -1,7 +1,5 @@
 #include "quorate/storage/store/consensus/election_state.h"
 
-#include <algorithm>
-#include <functional>
 #include <utility>
 
 #include "quorate/runtime/assert.h"

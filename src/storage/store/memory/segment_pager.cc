@@ -4,7 +4,6 @@
 #include <iterator>
 #include <utility>
 
-#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "storage/store/checkpoints/checkpointer.h"

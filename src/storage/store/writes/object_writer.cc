@@ -1,7 +1,6 @@
 #include "quorate/storage/store/writes/object_writer.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"

@@ -59,7 +59,7 @@ class DumpScheduler {
   // Saves all keys to `dbfilename`. Returns false, and never calls `ended`, if a save is already
   // under way or the node is stopping. If the save is refused, `ended` is called at once.
   bool save(Ended ended);
-  // See redis::BackgroundSaves.
+  // See redis::ServerControl::save_in_background().
   bool save_in_background(Ended begun);
   // Writes the targets for the last time, unless the node has changed nothing since it has loaded
   // them. It waits for a save that is under way. REQUIRES: the writes of clients are paused.

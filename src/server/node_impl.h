@@ -11,7 +11,6 @@
 #include "quorate/cluster/node_identity.h"
 #include "quorate/config/access.h"
 #include "quorate/config/configured_directives.h"
-#include "quorate/engine/background_saves.h"
 #include "quorate/events/cluster_history.h"
 #include "quorate/membership/cluster_control.h"
 #include "quorate/membership/load_fence.h"
@@ -43,10 +42,7 @@
 
 namespace quorate::server {
 
-class NodeImpl final : public Node,
-                       public redis::ServerControl,
-                       public redis::BackgroundSaves,
-                       private ClusterHost {
+class NodeImpl final : public Node, public redis::ServerControl, private ClusterHost {
  public:
   explicit NodeImpl(Start start)
       : start_(std::move(start)),

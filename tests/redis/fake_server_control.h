@@ -6,7 +6,6 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/engine/background_saves.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/sample_history.h"
 #include "quorate/engine/server_control.h"
@@ -106,7 +105,7 @@ inline std::shared_ptr<const ClusterReplies> cluster_of_one(const std::string& n
       {list, own.id, [](const object::NodeId&) { return cluster::Liveness::alive; }}, nullptr));
 }
 
-class FakeServerControl final : public ServerControl, public BackgroundSaves {
+class FakeServerControl final : public ServerControl {
  public:
   explicit FakeServerControl(runtime::Executor& executor) : executor_(executor) {
     server.version = "0.1.0";

@@ -117,6 +117,9 @@ class ServerControl {
   // Begins to write all keys to an RDB file, and calls `ended` on the control thread. Returns false
   // if a save is already under way.
   virtual bool save_dump(std::move_only_function<void(runtime::Status)> ended) = 0;
+  // Like save_dump(), but calls `begun` as soon as no later write can be in the file, or with the
+  // error that has prevented that. The save fails if it loses its snapshot.
+  virtual bool save_in_background(std::move_only_function<void(runtime::Status)> begun) = 0;
   // make_dump() writes all keys to a temporary RDB file and passes it to `made`. Such files are
   // written one after the other.
   using DumpMade = std::move_only_function<void(runtime::Result<std::shared_ptr<runtime::File>>)>;

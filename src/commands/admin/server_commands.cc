@@ -14,7 +14,6 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
-#include "quorate/engine/background_saves.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/table/command_reply.h"
@@ -188,12 +187,12 @@ void bgsave_command(CommandContext& context) {
   if (context.args.size() > 1 && !schedule) return context.reply.error(kSyntaxError);
   if (context.transaction != nullptr) return schedule_save(context);
   ServerControl& control = context.env.control();
-  control.executor().post([&saves = dynamic_cast<BackgroundSaves&>(control),
-                           send_reply = reply_to_save(context, "Background saving started")] {
-    const bool is_started = saves.save_in_background(
-        [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
-    if (!is_started) send_reply(kSaveInProgress);
-  });
+  control.executor().post(
+      [&control, send_reply = reply_to_save(context, "Background saving started")] {
+        const bool is_started = control.save_in_background(
+            [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
+        if (!is_started) send_reply(kSaveInProgress);
+      });
 }
 
 // Starts a checkpoint. The rows on disk correspond to the base file of Redis's AOF.

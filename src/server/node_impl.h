@@ -16,6 +16,7 @@
 #include "quorate/membership/load_fence.h"
 #include "quorate/membership/peer_acceptor.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/log_limiter.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/node.h"
@@ -28,7 +29,6 @@
 #include "server/drain.h"
 #include "server/dump_load.h"
 #include "server/dump_scheduler.h"
-#include "server/final_checkpoint.h"
 #include "server/io_threads.h"
 #include "server/journal_mark.h"
 #include "server/limit_watch.h"
@@ -239,7 +239,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   storage::RecoveryReport recovery_;
   size_t shards_running_ = 0;
   bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
-  FinalCheckpoint final_checkpoint_{*loop_};
+  runtime::Async<void> final_checkpoint_;
   Drain drain_{*loop_, clients_.connected()};
   NodeMemory memory_;
   LimitWatch limits_;

@@ -6,10 +6,44 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/session/session_table.h"
 
+#include "server/each_shard.h"
 #include "server/node_impl.h"
 #include "server/settings_of.h"
 
 namespace quorate::server {
+namespace {
+
+// Each shard gets an equal share of this limit.
+constexpr uint64_t kLongJournalBytes = uint64_t{64} << 20;
+constexpr uint64_t kFinalCheckpointUs = 30'000'000;
+
+bool needs_final_checkpoint(storage::ShardStore& store) {
+  return store.shape().is_persistent && !store.checkpoint_state().is_failing &&
+         store.write_refusal().empty() &&
+         store.checkpoint_state().replay_bytes > kLongJournalBytes / store.shape().shards;
+}
+
+// Checkpoints the shards that have a long journal, so that the next start replays little. The node
+// serves meanwhile, so this adds nothing to its downtime. It stops when the checkpoints have
+// committed or their time is up.
+runtime::Async<void> run_final_checkpoint(runtime::Loop& loop,
+                                          const std::vector<std::unique_ptr<ShardThread>>& shards,
+                                          runtime::Task stop) {
+  const runtime::Signal ended;
+  const auto timeout = loop.start_timer(kFinalCheckpointUs, 0, ended.sender());
+  const auto checkpoint = [](ShardThread& shard, auto done) {
+    storage::ShardStore& store = shard.store();
+    if (!needs_final_checkpoint(store)) return done();
+    spdlog::info("Shard {} takes a checkpoint, so that the next start is quick",
+                 store.shape().shard);
+    store.checkpoint(done);
+  };
+  on_each_shard(loop, shards, checkpoint).then(ended.sender());
+  co_await ended;
+  stop();
+}
+
+}  // namespace
 
 void NodeImpl::left() {
   const auto marked = data_.mark_left();
@@ -74,10 +108,11 @@ void NodeImpl::save_and_stop(Takeover::Targets targets, std::move_only_function<
 
 // A second request skips both the checkpoint and the drain.
 void NodeImpl::checkpoint_and_stop() {
-  leaving_ = leaving_ || final_checkpoint_.has_started();
+  leaving_ = leaving_ || final_checkpoint_.is_running();
   if (leaving_ || !running_ || keys_are_missing()) return stop();
   workers_.hurry_checkpoints();
-  final_checkpoint_.start(shards_, [this] { stop(); });
+  final_checkpoint_ = run_final_checkpoint(*loop_, shards_, [this] { stop(); });
+  final_checkpoint_.start();
 }
 
 void NodeImpl::stop() {

@@ -93,24 +93,13 @@ runtime::Status NodeImpl::open_shards() {
                              workers_.compressor(),
                              *actors_,
                              commands_,
-                             *this};
+                             *this,
+                             cluster_};
   shared.peers = data_links_settings(config, data_.identity());
   shared.memory_shares = std::make_shared<storage::MemoryShares>(threads);
   memory_.watch(shared.memory_shares);
   shared.node_tls = node_tls_;
   shared.heartbeat = &heartbeat_;
-  shared.transferred = [this](unsigned shard, uint64_t ring) {
-    loop_->post([this, shard, ring] { cluster_->transferred(shard, ring); });
-  };
-  shared.doubted = [this](const object::NodeId& node) {
-    loop_->post([this, node] { cluster_->doubt(node); });
-  };
-  shared.liveness = [this](unsigned shard, cluster::Liveness own) {
-    loop_->post([this, shard, own] { cluster_->set_liveness(shard, own); });
-  };
-  shared.elected = [this](uint64_t round) {
-    loop_->post([this, round] { cluster_->elected(round); });
-  };
   shared.publish_master_link = [this](bool linked) {
     loop_->post([this, linked] { publish_master_link(linked); });
   };

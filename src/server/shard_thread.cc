@@ -1,5 +1,6 @@
 #include "server/shard_thread.h"
 
+#include <functional>
 #include <utility>
 
 #include "quorate/regions/shard_regions.h"
@@ -91,14 +92,18 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   settings.links = shared.peers;
   settings.shard = shape.shard;
   settings.shards = shape.shards;
-  settings.on_transferred = [shard = shape.shard, transferred = shared.transferred](uint64_t ring) {
-    transferred(shard, ring);
-  };
   settings.joining_shards = shared.joining_shards;
   settings.heartbeat = shared.heartbeat;
-  settings.on_silent = shared.doubted;
-  settings.on_liveness = std::bind_front(shared.liveness, shape.shard);
-  if (shape.shard == 0) settings.on_elected = shared.elected;
+  // Calls a function of the ClusterControl on the control thread.
+  const auto report = [&control = shared.control.executor(), &target = shared.cluster](
+                          auto function, auto... arguments) {
+    control.post(
+        [&target, function, arguments...] { std::invoke(function, target, arguments...); });
+  };
+  settings.on_transferred = std::bind_front(report, &ClusterControl::transferred, shape.shard);
+  settings.on_silent = std::bind_front(report, &ClusterControl::doubt);
+  settings.on_liveness = std::bind_front(report, &ClusterControl::set_liveness, shape.shard);
+  if (shape.shard == 0) settings.on_elected = std::bind_front(report, &ClusterControl::elected);
   if (shared.node_tls != nullptr) tls_connector_ = connector_over(shared.node_tls, *loop_);
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   cluster_ = std::make_unique<coordinator::ShardCluster>(

@@ -17,6 +17,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/http/http_site.h"
 #include "quorate/membership/actor_registry.h"
+#include "quorate/membership/cluster_control.h"
 #include "quorate/membership/node_tls.h"
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/random.h"
@@ -41,23 +42,15 @@ class ShardThread {
     ActorRegistry& actors;
     const redis::CommandTable& commands;
     redis::ServerControl& control;
+    const std::unique_ptr<ClusterControl>& cluster;  // It is set before the shards run.
     std::shared_ptr<storage::MemoryShares> memory_shares = nullptr;
     std::shared_ptr<std::atomic<unsigned>> joining_shards =
         std::make_shared<std::atomic<unsigned>>();
     cluster::PeerLinksSettings peers = {};
     std::shared_ptr<NodeTls> node_tls = {};         // null: peers use plain text
     const runtime::Heartbeat* heartbeat = nullptr;  // the control thread's heartbeat
-    // The callbacks run on the shard's thread. This one reports that the shard has completed the
-    // current stage of joining under that ring.
-    std::function<void(unsigned shard, uint64_t ring_digest)> transferred = {};
-    // Reports that the node does not respond to the shard.
-    std::function<void(const object::NodeId& node)> doubted = {};
-    // Reports whether the link to the master is up. Only shard 0 calls it.
+    // Reports whether the link to the master is up. Only shard 0 calls it, on its own thread.
     std::function<void(bool linked)> publish_master_link = {};
-    // Reports that the shard has caught up, cannot store writes, or can store them again.
-    std::function<void(unsigned shard, cluster::Liveness own)> liveness = {};
-    // Reports that the shard has won an election. Only shard 0 calls it.
-    std::function<void(uint64_t round)> elected = {};
   };
 
   static runtime::Result<std::unique_ptr<ShardThread>> make(

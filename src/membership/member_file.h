@@ -20,19 +20,12 @@ namespace quorate::server {
 
 class MemberFile {
  public:
-  struct Parts {  // all must outlive the MemberFile
-    runtime::Loop& loop;
-    runtime::Executor& disk;
-    runtime::FileSystem& files;
-  };
   using Saved = runtime::DiskJobs::Done;
 
-  MemberFile(Parts parts, std::string path)
-      : loop_(parts.loop),
-        files_(parts.files),
-        path_(std::move(path)),
-        jobs_(parts.loop, parts.disk),
-        failures_(parts.loop) {}
+  // REQUIRES: all references outlive it.
+  MemberFile(runtime::Loop& loop, runtime::Executor& disk, runtime::FileSystem& files,
+             std::string path)
+      : loop_(loop), files_(files), path_(std::move(path)), jobs_(loop, disk), failures_(loop) {}
 
   // Returns nullopt if there is no file.
   runtime::Result<std::optional<cluster::MemberList>> load();

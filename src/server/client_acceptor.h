@@ -28,8 +28,7 @@ class ClientAcceptor {
  public:
   // All arguments must outlive this. `shards` may be filled later, but before listen().
   ClientAcceptor(runtime::UvLoop& loop, runtime::Random& random, ConfigStore& config,
-                 Listeners& listeners, const std::vector<std::unique_ptr<ShardThread>>& shards,
-                 redis::ServerControl& control)
+                 Listeners& listeners, const ShardThreads& shards, redis::ServerControl& control)
       : loop_(loop),
         config_(config),
         listeners_(listeners),
@@ -74,7 +73,7 @@ class ClientAcceptor {
   runtime::UvLoop& loop_;
   ConfigStore& config_;
   Listeners& listeners_;
-  const std::vector<std::unique_ptr<ShardThread>>& shards_;
+  const ShardThreads& shards_;
   redis::ServerControl& control_;
   std::optional<runtime::TlsFiles> tls_files_;  // no value if there is no `tls-port`
   std::unique_ptr<TlsAcceptor> tls_acceptor_;

@@ -19,8 +19,6 @@
 
 namespace quorate::server {
 
-using ShardThreads = std::vector<std::unique_ptr<ShardThread>>;
-
 // REQUIRES: the shards' threads do not run.
 uint64_t data_state(const ShardThreads& shards, const cluster::MemberList& members);
 // Returns a state that is not newer than the data of any later snapshot. Thread: the control

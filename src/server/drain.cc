@@ -17,8 +17,7 @@ constexpr uint64_t kSeconds = 5;
 
 }  // namespace
 
-void Drain::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
-                  std::function<void()> ended) {
+void Drain::start(const ShardThreads& shards, std::function<void()> ended) {
   ended_ = std::move(ended);
   timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
   const auto notify = [](ShardThread& shard, auto done) {
@@ -48,8 +47,7 @@ void Drain::end() {
 
 // `ended` waits for all shards, because the clients of one may need the others for their last
 // replies.
-void Drain::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
-                   std::function<void()> ended) {
+void Drain::finish(const ShardThreads& shards, std::function<void()> ended) {
   const auto drain = [](ShardThread& shard, auto done) { shard.engine().sessions().drain(done); };
   on_each_shard(loop_, shards, drain).then(std::move(ended));
 }

@@ -25,11 +25,11 @@ class Drain {
 
   // Sends MOVING. Calls `ended` once, when those clients have left or their time is up, unless
   // end() is called first.
-  void start(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
+  void start(const ShardThreads& shards, std::function<void()> ended);
   void end();
   // Makes all shards reply to the requests that they have received and accept no more. Connections
   // that are still open after one second are closed.
-  void finish(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
+  void finish(const ShardThreads& shards, std::function<void()> ended);
   // May be called from any thread.
   void connection_closed() {
     if (static_cast<int64_t>(connected_.load()) > staying_.load()) [[likely]]

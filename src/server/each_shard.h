@@ -14,9 +14,7 @@ namespace quorate::server {
 // Calls work(shard, done) on the thread of each shard. `done` is called like a callback of the
 // Join, but from any thread. REQUIRES: the shards' threads run.
 template <class Result = std::monostate>
-runtime::Join<Result> on_each_shard(runtime::Loop& control,
-                                    const std::vector<std::unique_ptr<ShardThread>>& shards,
-                                    auto work) {
+runtime::Join<Result> on_each_shard(runtime::Loop& control, const ShardThreads& shards, auto work) {
   runtime::Join<Result> results;
   for (const auto& shard : shards) {
     const auto done = [&control, add = results.expect()](auto... result) {

@@ -21,7 +21,7 @@ namespace quorate::server {
 class Loading {
  public:
   // Both arguments must outlive this. `shards` may be filled later.
-  Loading(runtime::UvLoop& control, const std::vector<std::unique_ptr<ShardThread>>& shards)
+  Loading(runtime::UvLoop& control, const ShardThreads& shards)
       : control_(control), shards_(shards) {}
 
   void begin();
@@ -37,7 +37,7 @@ class Loading {
 
  private:
   runtime::UvLoop& control_;
-  const std::vector<std::unique_ptr<ShardThread>>& shards_;
+  const ShardThreads& shards_;
   const std::unique_ptr<runtime::Clock> clock_ = runtime::make_system_clock();
   std::atomic<uint64_t> began_ms_{0}, loaded_bytes_{0}, all_bytes_{0}, rdb_keys_{0};
   uint64_t logged_us_ = 0, served_us_ = 0;

@@ -216,7 +216,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<ActorRegistry> actors_;
   runtime::Heartbeat heartbeat_{cluster::PeerCalls::kSilenceUs};
   std::unique_ptr<runtime::Timer> heartbeat_timer_;
-  std::vector<std::unique_ptr<ShardThread>> shards_;
+  ShardThreads shards_;
   Listeners listeners_;
   ClientAcceptor clients_{*loop_, *random_, config_, listeners_, shards_, *this};
   std::unique_ptr<PeerAcceptor> peer_acceptor_;

@@ -26,8 +26,7 @@ bool needs_final_checkpoint(storage::ShardStore& store) {
 // Checkpoints the shards that have a long journal, so that the next start replays little. The node
 // serves meanwhile, so this adds nothing to its downtime. It stops when the checkpoints have
 // committed or their time is up.
-runtime::Async<void> run_final_checkpoint(runtime::Loop& loop,
-                                          const std::vector<std::unique_ptr<ShardThread>>& shards,
+runtime::Async<void> run_final_checkpoint(runtime::Loop& loop, const ShardThreads& shards,
                                           runtime::Task stop) {
   const runtime::Signal ended;
   const auto timeout = loop.start_timer(kFinalCheckpointUs, 0, ended.sender());

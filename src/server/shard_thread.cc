@@ -251,7 +251,7 @@ void ShardThread::join() {
   if (thread_.joinable()) thread_.join();
 }
 
-void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key) {
+void connect_shards(const ShardThreads& shards, uint64_t cluster_key) {
   std::vector<coordinator::ShardScheduler*> schedulers;
   std::vector<redis::ShardEnv*> engines;
   for (const auto& shard : shards) {

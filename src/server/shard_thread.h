@@ -117,7 +117,9 @@ class ShardThread {
   std::thread thread_;
 };
 
+using ShardThreads = std::vector<std::unique_ptr<ShardThread>>;
+
 // Lets the shards of a node reach each other. REQUIRES: none of them has started.
-void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key);
+void connect_shards(const ShardThreads& shards, uint64_t cluster_key);
 
 }  // namespace quorate::server

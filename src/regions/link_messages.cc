@@ -4,9 +4,10 @@
 
 namespace quorate::redis {
 
-void encode_link_response(const LinkResponse& response, std::string& bytes) {
+std::string encode_link_response(const LinkResponse& response, std::string bytes) {
   bytes += response ? '\1' : '\0';
   bytes += response ? *response : response.error().message;
+  return bytes;
 }
 
 LinkResponse decode_link_response(std::string_view bytes) {

@@ -110,7 +110,8 @@ using LinkResponse = runtime::Result<std::string_view>;
 // The response is valid only during the call.
 using LinkDone = std::move_only_function<void(LinkResponse)>;
 
-void encode_link_response(const LinkResponse& response, std::string& bytes);
+// Returns `bytes`, followed by the response.
+std::string encode_link_response(const LinkResponse& response, std::string bytes = {});
 LinkResponse decode_link_response(std::string_view bytes);
 inline std::unexpected<runtime::Error> malformed_link_message() {
   return runtime::fail("a message of the link is malformed, or belongs to a later release");

@@ -4,6 +4,7 @@
 #include <ranges>
 
 #include "quorate/engine/dispatch_env.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {
@@ -43,11 +44,7 @@ runtime::Result<RegionDescription> RegionContext::describe() {
         "and "
         "region-link, and it must not be a replica");
   }
-  std::string owners;
-  for (const auto& [prefix, region] : settings.owners) {
-    object::ByteWriter(owners).sized(prefix);
-    object::ByteWriter(owners).sized(region);
-  }
+  const std::string owners = wire::encode(wire::rest(settings.owners));
   const storage::StoreSettings& limits = store().settings();
   return RegionDescription{
       .configured_name = settings.name.empty() ? identity().name : settings.name,

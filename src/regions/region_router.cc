@@ -14,11 +14,8 @@ RegionRouter::RegionRouter(RegionContext& context, Serve serve)
   context.shard_cluster().repair_parts().bulk.serve(
       cluster::PeerService::region,
       [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
-        serve_(request, [reply](const LinkResponse& response) {
-          std::string bytes;
-          encode_link_response(response, bytes);
-          reply(bytes);
-        });
+        serve_(request,
+               [reply](const LinkResponse& response) { reply(encode_link_response(response)); });
       });
 }
 
@@ -47,9 +44,7 @@ void RegionRouter::forward_to_shard(const LinkEndpoint& target, std::string requ
                                     LinkDone done) {
   auto back = [&loop = context_.env().loop(),
                done = std::move(done)](const LinkResponse& response) mutable {
-    std::string bytes;
-    encode_link_response(response, bytes);
-    loop.post([bytes = std::move(bytes), done = std::move(done)]() mutable {
+    loop.post([bytes = encode_link_response(response), done = std::move(done)]() mutable {
       done(decode_link_response(bytes));
     });
   };

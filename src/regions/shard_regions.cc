@@ -194,9 +194,7 @@ runtime::Status ShardRegions::receive(uint64_t client_id, std::string_view bytes
   auto respond = [this, client_id, id = frame->id](const LinkResponse& response) {
     SessionTable& sessions = context_->parts().sessions;
     if (!sessions.contains(client_id)) return;
-    std::string reply;
-    object::ByteWriter(reply).varint(id);
-    encode_link_response(response, reply);
+    std::string reply = encode_link_response(response, wire::encode(id));
     sessions.push(client_id, fmt::format("${}\r\n", reply.size()));
     sessions.push(client_id, reply.append("\r\n"));
   };

@@ -31,8 +31,7 @@ std::optional<BackupSource> BackupSource::parse(std::string_view text) {
 
 std::string backup_command_mark(std::initializer_list<std::string_view> command) {
   std::string mark(kBackupCommandMark);
-  object::ByteWriter out(mark);
-  for (const std::string_view word : command) out.sized(word);
+  wire::append(mark, wire::rest(command));
   return mark;
 }
 

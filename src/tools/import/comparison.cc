@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <fmt/format.h>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -96,9 +97,7 @@ class Comparison {
     if (!both) return std::unexpected(both.error());
     for (const Side side : {Side::source, Side::target}) {
       auto status = for_each_page(worker, copying_, *both, side,
-                                  [this, side](Worker& own, Servers& servers, const KeyPage& page) {
-                                    return compare(own, servers, page, side);
-                                  });
+                                  std::bind_front(&Comparison::compare, this, side));
       if (!status) return status;
     }
     copying_.say(
@@ -113,7 +112,7 @@ class Comparison {
 
  private:
   // Of the target's keys, only those that the source lacks remain to be compared.
-  runtime::Status compare(Worker& worker, Servers& servers, const KeyPage& page, Side side) {
+  runtime::Status compare(Side side, Worker& worker, Servers& servers, const KeyPage& page) {
     if (side == Side::source) {
       compared_ += page.keys.size();
       return compare_page(worker, servers, page);
@@ -163,9 +162,7 @@ class Comparison {
     if (suspects_.empty()) return {};
     worker.sleep(kRecheckDelayUs);
     Servers servers(both);
-    const VisitPage visit = [this](Worker& own, Servers& of, const KeyPage& page) {
-      return compare_page(own, of, page);
-    };
+    const VisitPage visit = std::bind_front(&Comparison::compare_page, this);
     uint64_t deadline_us = 0;  // It is set after the first round, which reads all suspects.
     for (;;) {
       const std::vector<KeyPage> pages = pages_of_suspects(deadline_us != 0);

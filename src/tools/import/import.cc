@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <fmt/format.h>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -92,17 +93,13 @@ class Import {
     not_removed_.clear();
     changed_.clear();
     if (pass_ == 2) copying_.say("All keys were read once. What has changed meanwhile follows");
-    auto status = for_each_page(worker, copying_, both, Side::source,
-                                [this](Worker& own, Servers& servers, const KeyPage& page) {
-                                  return copy(own, servers, page);
-                                });
+    auto status =
+        for_each_page(worker, copying_, both, Side::source, std::bind_front(&Import::copy, this));
     const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
     if (!status || (!copying_.delete_extra_keys && std::ranges::none_of(copies_, gone)))
       return status;
     status = for_each_page(worker, copying_, both, Side::target,
-                           [&](Worker& own, Servers& servers, const KeyPage& page) {
-                             return remove_gone(own, both.source, servers, page);
-                           });
+                           std::bind_front(&Import::remove_gone, this, std::cref(both.source)));
     boost::unordered::erase_if(copies_, gone);
     return status;
   }
@@ -251,7 +248,7 @@ class Import {
     return false;
   }
 
-  runtime::Status remove_gone(Worker& worker, const Topology& source, Servers& servers,
+  runtime::Status remove_gone(const Topology& source, Worker& worker, Servers& servers,
                               const KeyPage& page) {
     const std::vector<std::string_view> missed = keys_not_found(page);
     if (missed.empty()) return {};

@@ -86,22 +86,15 @@ class PageQueue {
   uint64_t free_at_us_ = 0, scanned_ = 0;
 };
 
-runtime::Result<PageQueue> queue_of(Worker& worker, const ImportJob& copying, RemoteServer& node) {
-  const std::optional<unsigned> db = copying.source.url.db;
-  if (db) return PageQueue({*db}, copying);
-  auto databases = databases_of_node(worker, node);
-  if (!databases) return std::unexpected(databases.error());
-  return PageQueue(*std::move(databases), copying);
-}
-
 runtime::Status visit_node(Worker& worker, const ImportJob& copying, const Topologies& both,
                            Side side, const ServerUrl& node, const VisitPage& visit) {
   const bool of_source = side == Side::source;
   const ServerUrl& source = of_source ? node : copying.source.url;
   const ServerUrl& target = of_source ? copying.target.url : node;
   RemoteServer scanned(*(of_source ? copying.source : copying.target).connector, node);
-  auto queue = queue_of(worker, copying, scanned);
-  if (!queue) return std::unexpected(queue.error());
+  auto databases = databases_of_node(worker, scanned, copying.source.url.db);
+  if (!databases) return std::unexpected(databases.error());
+  PageQueue queue(*std::move(databases), copying);
   size_t running = kWorkers;
   std::list<Worker> workers;
   for (size_t i = 0; i < kWorkers; ++i) {
@@ -110,9 +103,9 @@ runtime::Status visit_node(Worker& worker, const ImportJob& copying, const Topol
         [&](Worker& own) {
           Servers servers(both, source, target);
           RemoteServer& keys = of_source ? servers.source : servers.target;
-          while (const auto page = queue->next(own, keys)) {
+          while (const auto page = queue.next(own, keys)) {
             const runtime::Status visited = visit_parts(own, servers, *page, visit);
-            if (!visited && queue->status) queue->status = visited;
+            if (!visited && queue.status) queue.status = visited;
           }
         },
         [&] {
@@ -121,7 +114,7 @@ runtime::Status visit_node(Worker& worker, const ImportJob& copying, const Topol
         });
   }
   while (running != 0) worker.wait();
-  return queue->status;
+  return queue.status;
 }
 
 }  // namespace
@@ -136,7 +129,7 @@ runtime::Result<Topologies> read_topologies(Worker& worker, const ImportJob& cop
 
 runtime::Result<uint64_t> count_keys(Worker& worker, RemoteServer& node,
                                      std::optional<unsigned> db) {
-  const auto databases = db ? std::vector{*db} : databases_of_node(worker, node);
+  const auto databases = databases_of_node(worker, node, db);
   if (!databases) return std::unexpected(databases.error());
   uint64_t keys = 0;
   for (const unsigned each : *databases) {

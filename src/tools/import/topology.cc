@@ -247,7 +247,9 @@ runtime::Status check_scan_was_complete(Worker& worker, const Topology& before) 
 }
 
 // INFO keyspace of a Quorate counts only the keys that the node stores, not all that it serves.
-runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node) {
+runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node,
+                                                         std::optional<unsigned> only) {
+  if (only) return std::vector<unsigned>{*only};
   CommandPipeline pipeline;
   pipeline.add({"INFO", "server"});
   pipeline.add({"INFO", "keyspace"});

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,7 +36,8 @@ runtime::Result<std::vector<ServerUrl>> read_all_nodes(Worker& worker, const Ser
 // Fails if a scan of `before.nodes` that has just ended may have missed keys.
 runtime::Status check_scan_was_complete(Worker& worker, const Topology& before);
 
-// Returns the databases in which the node has keys. The result may include empty ones.
-runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node);
+// Returns `only`, or else the databases in which the node has keys. These may include empty ones.
+runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node,
+                                                         std::optional<unsigned> only);
 
 }  // namespace quorate::redis

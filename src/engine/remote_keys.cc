@@ -12,7 +12,6 @@ namespace {
 
 // The dots in the copy of a remote key are never used.
 constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
-constexpr uint8_t kLastUse = 128;
 
 // Calls visit(id, expiry_ms, value) for each element that list_elements() wrote.
 template <class Visit>
@@ -185,43 +184,14 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
 
 // ---- encoding for other nodes
 
-void RemoteKeys::encode(object::ByteWriter& out) const {
-  out.varint(keys_.size());
-  for (const RemoteKey& remote : keys_) {
-    out.byte(static_cast<uint8_t>(remote.away) | (is_last_use_ ? kLastUse : 0));
-    if (remote.away == Away::no) continue;
-    out.sized(remote.next);
-    out.sized(remote.copy);
-  }
-}
-
-std::unique_ptr<RemoteKeys> RemoteKeys::decode(object::ByteReader& in) {
-  std::unique_ptr<RemoteKeys> keys(new RemoteKeys);
-  for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
-    RemoteKey& remote = keys->keys_.emplace_back();
-    const uint8_t away = in.byte();
-    keys->is_last_use_ = (away & kLastUse) != 0;
-    remote.away = static_cast<Away>(std::min(away & ~kLastUse, 3));
-    if (remote.away == Away::no) continue;
-    remote.next = in.sized();
-    remote.copy = in.sized();
-  }
-  return keys;
-}
-
-void RemoteKeys::encode_requests(object::ByteWriter& out) const {
-  out.byte(wants_more_ ? 1 : 0);
-  for (const Words& words : requests_) {
-    out.varint(words.size());
-    for (const std::string& word : words) out.sized(word);
-  }
+void RemoteKeys::encode_requests(std::string& bytes) const {
+  wire::Writer{bytes}(wants_more_, wire::rest(requests_));
 }
 
 void RemoteKeys::decode_requests(object::ByteReader& in) {
   wants_more_ = in.byte() != 0;
   while (in.ok() && in.remaining() > 0) {
-    Words words;
-    for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) words.emplace_back(in.sized());
+    auto words = wire::read<Words>(in);
     if (in.ok() && words.size() > 1) requests_.push_back(std::move(words));
   }
 }

@@ -19,6 +19,7 @@
 //   request  = count varint, argument sized …
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
@@ -29,6 +30,7 @@
 #include "quorate/engine/request.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/storage/store/shard_store.h"
 
@@ -56,15 +58,22 @@ class RemoteKeys {
     std::string_view from = {};  // the first element of a part; empty for the first part
   };
 
+  RemoteKeys() = default;  // for decoding
   // `place_of` returns a number that identifies a key's owner. `from` is the first element of the
   // part to fetch.
   RemoteKeys(const Request& request, const std::function<size_t(const object::Key&)>& place_of,
              std::string from = {});
 
   // The fetched keys are encoded for another node, and the handler's requests for the way back.
-  void encode(object::ByteWriter& out) const;
-  static std::unique_ptr<RemoteKeys> decode(object::ByteReader& in);
-  void encode_requests(object::ByteWriter& out) const;
+  void fields(this auto& self, auto& io) {
+    io(wire::size_of(self.keys_));
+    for (auto& remote : self.keys_) {
+      io(wire::with_flags(remote.away, wire::Flag{self.is_last_use_, 128}));
+      io.assign(remote.away, std::min(remote.away, Away::later_part));
+      if (remote.away != Away::no) io(remote.next, remote.copy);
+    }
+  }
+  void encode_requests(std::string& bytes) const;
   void decode_requests(object::ByteReader& in);
 
   // Returns the owner on which the command runs, as a number of `place_of`.
@@ -115,8 +124,6 @@ class RemoteKeys {
     storage::OwnedEntry entry;
     std::string_view elements;  // the elements of a part; views `copy`
   };
-
-  RemoteKeys() = default;
 
   size_t host_ = 0;
   std::vector<RemoteKey> keys_;  // by key

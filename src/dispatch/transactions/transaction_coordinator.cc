@@ -327,9 +327,8 @@ Async<void> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
                   (prepares ? TransactionParticipant::kPrepare : 0);
   if (remote_keys != nullptr) flags |= TransactionParticipant::kRemoteKeys;
   StepRequest request = step(participant, flags);
-  object::ByteWriter out(request.body);
-  if (remote_keys != nullptr) remote_keys->encode(out);
-  out.raw(run->encoded());
+  if (remote_keys != nullptr) wire::append(request.body, *remote_keys);
+  request.body += run->encoded();
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
 

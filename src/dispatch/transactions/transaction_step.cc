@@ -81,7 +81,8 @@ class TransactionStep {
       applier_ = std::make_unique<ChangeApplier>(env_, coordinator::decode_changes(in));
       return in.finished() && keys_.empty();
     }
-    if (has(Participant::kRemoteKeys)) remote_keys_ = RemoteKeys::decode(in);
+    if (has(Participant::kRemoteKeys))
+      remote_keys_ = std::make_unique<RemoteKeys>(wire::read<RemoteKeys>(in));
     std::vector<std::string_view> args;
     while (in.ok() && in.remaining() > 0) {
       if (decode_peer_request(in, *run_, args, remote_keys_.get()) == 0) return false;
@@ -534,7 +535,7 @@ class TransactionStep {
     if (!messages_.empty()) out.sized(messages_);
     for (size_t i = 0; i < run_->size(); ++i) out.sized(run_->reply(i));
     if (has(Participant::kPrepare)) coordinator::encode_changes(branch_->take_new_changes(), out);
-    if (remote_keys_ != nullptr) remote_keys_->encode_requests(out);
+    if (remote_keys_ != nullptr) remote_keys_->encode_requests(response);
     if (done_) std::exchange(done_, nullptr)(response);
   }
 

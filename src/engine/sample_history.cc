@@ -4,32 +4,26 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::redis {
 namespace {
 
-void append_sample(std::string& bytes, uint64_t span_s, uint64_t time_s, std::string_view node,
-                   std::string_view values) {
-  object::ByteWriter out(bytes);
-  out.varint(span_s);
-  out.varint(time_s);
-  out.sized(node);
-  out.sized(values);
-}
+struct EncodedSample {
+  uint64_t span_s = 0, time_s = 0;
+  std::string_view node, values;
+  void fields(this auto& self, auto& io) { io(self.span_s, self.time_s, self.node, self.values); }
+};
 
 }  // namespace
 
 std::string NodeSample::encode() const {
-  std::string encoded_values, bytes;
-  for (const uint64_t value : values) object::ByteWriter(encoded_values).varint(value);
-  append_sample(bytes, span_s, time_s, node, encoded_values);
-  return bytes;
+  return wire::encode(EncodedSample{span_s, time_s, node, wire::encode(wire::rest(values))});
 }
 
 void SampleHistory::merge(std::string_view encoded, uint64_t now_s) {
   for (object::ByteReader in(encoded); in.remaining() != 0;) {
-    const uint64_t span_s = in.varint(), time_s = in.varint();
-    const std::string_view node = in.sized(), values = in.sized();
+    const auto [span_s, time_s, node, values] = wire::read<EncodedSample>(in);
     const bool is_known = std::ranges::count(kResolutions, span_s, &Resolution::span_s) != 0;
     // The samples of a node whose clock is far ahead would never become old.
     if (in.ok() && is_known && time_s <= now_s + span_s)
@@ -45,7 +39,7 @@ std::string SampleHistory::encode() const {
   std::string bytes;
   for (const auto& [place, values] : samples_) {
     const auto& [span_s, time_s, node] = place;
-    append_sample(bytes, span_s, time_s, node, values);
+    wire::append(bytes, EncodedSample{span_s, time_s, node, values});
   }
   return bytes;
 }

@@ -6,7 +6,7 @@
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/remote_keys.h"
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
 namespace quorate::redis {
@@ -14,13 +14,14 @@ namespace {
 
 enum class PieceKind : uint8_t { elements, string };
 
-std::string piece_header(uint64_t expiry_ms, PieceKind kind) {
-  std::string piece;
-  object::ByteWriter out(piece);
-  out.varint(expiry_ms);
-  out.byte(std::to_underlying(kind));
-  return piece;
-}
+struct SpillPiece {
+  uint64_t expiry_ms = 0;
+  PieceKind kind = PieceKind::elements;
+  std::string_view content = {};
+  void fields(this auto& self, auto& io) {
+    io(self.expiry_ms, self.kind, wire::rest(self.content));
+  }
+};
 
 }  // namespace
 
@@ -47,8 +48,8 @@ std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
   prepared.begin();
   const coordinator::KeyRef ref = space.open(key(), coordinator::KeySpace::Touch::no);
   const bool is_string = ref.exists && ref.type() == storage::ElementType::string;
-  std::string piece = piece_header(ref.exists ? ref.expiry_ms() : 0,
-                                   is_string ? PieceKind::string : PieceKind::elements);
+  std::string piece = wire::encode(SpillPiece{ref.exists ? ref.expiry_ms() : 0,
+                                              is_string ? PieceKind::string : PieceKind::elements});
   const std::string from = std::exchange(next_, {});
   if (is_string) {
     std::string scratch;
@@ -62,16 +63,13 @@ std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
 
 void ValueSpill::add_piece(coordinator::KeySpace& space, std::string_view piece,
                            const object::Key& key) {
-  object::ByteReader in(piece);
-  const uint64_t expiry_ms = in.varint();
-  const auto kind = static_cast<PieceKind>(in.byte());
-  const std::string_view rest = in.raw(in.remaining());
+  const auto [expiry_ms, kind, content] = wire::decode<SpillPiece>(piece).value_or(SpillPiece());
   if (expiry_ms != 0 && expiry_ms <= space.due_ms()) return;  // The whole key has expired.
   coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
   if (kind == PieceKind::string) {
-    space.put(ref, rest, expiry_ms);
-  } else if (!rest.empty()) {
-    add_listed_elements(space, rest, expiry_ms, ref);
+    space.put(ref, content, expiry_ms);
+  } else if (!content.empty()) {
+    add_listed_elements(space, content, expiry_ms, ref);
   }
 }
 
@@ -89,7 +87,7 @@ bool ValueSpill::append(std::string_view piece) {
 }
 
 bool ValueSpill::write_elements(std::string_view listed, uint64_t expiry_ms) {
-  return append(piece_header(expiry_ms, PieceKind::elements).append(listed));
+  return append(wire::encode(SpillPiece{expiry_ms, PieceKind::elements, listed}));
 }
 
 bool ValueSpill::write_piece(coordinator::PreparedChanges& prepared) {

@@ -26,12 +26,6 @@ using command_flag::kReadonly;
 using command_flag::kStale;
 using command_flag::kWrite;
 
-// Writes an error reply for a function that returns an optional.
-inline std::nullopt_t refuse(CommandContext& context, std::string_view error) {
-  context.reply.error(error);
-  return std::nullopt;
-}
-
 // Returns the position of the word among the names, as a value of the enum with the same order.
 template <class Enum, size_t N>
 std::optional<Enum> keyword_among(std::string_view word, const std::string_view (&names)[N]) {

@@ -22,6 +22,12 @@ inline constexpr std::string_view kStringTooLong =
     "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 inline constexpr std::string_view kWouldOverflow = "ERR increment or decrement would overflow";
 
+// Writes an error reply for a function that returns an optional.
+inline std::nullopt_t refuse(CommandContext& context, std::string_view error) {
+  context.reply.error(error);
+  return std::nullopt;
+}
+
 std::optional<int64_t> integer_argument(CommandContext& context, size_t index,
                                         std::string_view error = kNotAnInteger);
 

@@ -56,8 +56,8 @@ std::optional<CommandLog> log_argument(CommandContext& context) {
   for (size_t i = 0; i < kNames.size(); ++i) {
     if (same_name(context.args.back(), kNames[i])) return static_cast<CommandLog>(i);
   }
-  context.reply.error("ERR type should be one of the following: slow, large-request, large-reply");
-  return std::nullopt;
+  return refuse(context,
+                "ERR type should be one of the following: slow, large-request, large-reply");
 }
 
 void reply_entry(const LoggedCommand& command, ReplyWriter& reply) {
@@ -94,8 +94,7 @@ void reply_log(CommandContext& context, CommandLog log, int64_t count) {
 std::optional<int64_t> shown_argument(CommandContext& context, size_t index) {
   const auto wanted = object::parse_integer(context.args[index]);
   if (wanted && *wanted >= -1) return wanted;
-  context.reply.error("ERR count should be greater than or equal to -1");
-  return std::nullopt;
+  return refuse(context, "ERR count should be greater than or equal to -1");
 }
 
 void reply_length(CommandContext& context, CommandLog log) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/object/baseline.h"
@@ -39,8 +40,7 @@ std::optional<CausalContext> context_argument(CommandContext& context) {
   const auto given = context.env.context_seal().open(
       context.args[kContextArgument], {context.keys[0].location(), context.keys[0].name});
   if (given) return given->known_to(context.space.actors());
-  context.reply.error("ERR " + given.error().message);
-  return std::nullopt;
+  return refuse(context, "ERR " + given.error().message);
 }
 
 bool is_due(uint64_t expiry_ms, uint64_t now_ms) { return expiry_ms != 0 && expiry_ms <= now_ms; }

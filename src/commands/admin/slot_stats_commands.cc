@@ -35,8 +35,7 @@ struct SlotQuery {
 std::optional<uint16_t> range_slot(CommandContext& context, size_t index) {
   const auto slot = object::parse_integer(context.args[index]);
   if (slot && *slot >= 0 && *slot < object::kSlots) return static_cast<uint16_t>(*slot);
-  context.reply.error("ERR Invalid or out of range slot");
-  return std::nullopt;
+  return refuse(context, "ERR Invalid or out of range slot");
 }
 
 // SLOTSRANGE first last
@@ -45,28 +44,24 @@ std::optional<SlotQuery> range_query(CommandContext& context) {
   const auto last = first ? range_slot(context, 4) : std::nullopt;
   if (!last) return std::nullopt;
   if (*first <= *last) return SlotQuery{.first = *first, .last = *last};
-  context.reply.error("ERR Start slot number " + std::to_string(*first) +
-                      " is greater than end slot number " + std::to_string(*last));
-  return std::nullopt;
+  return refuse(context, "ERR Start slot number " + std::to_string(*first) +
+                             " is greater than end slot number " + std::to_string(*last));
 }
 
 // ORDERBY metric [LIMIT limit] [ASC|DESC]
 std::optional<SlotQuery> order_query(CommandContext& context) {
   const Args args = context.args;
-  const auto refuse = [&context](std::string_view error) {
-    context.reply.error(error);
-    return std::nullopt;
-  };
-  if (!same_name(args[3], "key-count")) return refuse("ERR Unrecognized sort metric for ORDERBY.");
+  if (!same_name(args[3], "key-count"))
+    return refuse(context, "ERR Unrecognized sort metric for ORDERBY.");
   SlotQuery query{.ordered = true};
   bool has_order = false, has_limit = false;
   for (size_t at = 4; at < args.size(); ++at) {
     const bool ascending = same_name(args[at], "ASC");
     const bool is_order = ascending || same_name(args[at], "DESC");
     const bool is_limit = same_name(args[at], "LIMIT") && at + 1 < args.size();
-    if (!is_order && !is_limit) return refuse(kSyntaxError);
+    if (!is_order && !is_limit) return refuse(context, kSyntaxError);
     if (std::exchange(is_order ? has_order : has_limit, true)) {
-      return refuse("ERR Multiple filters of the same type are disallowed.");
+      return refuse(context, "ERR Multiple filters of the same type are disallowed.");
     }
     if (is_order) {
       query.ascending = ascending;
@@ -74,7 +69,8 @@ std::optional<SlotQuery> order_query(CommandContext& context) {
     }
     const auto limit = object::parse_integer(args[++at]);
     if (!limit || *limit < 1 || *limit > object::kSlots) {
-      return refuse("ERR Limit has to lie in between 1 and 16384 (maximum number of slots).");
+      return refuse(context,
+                    "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).");
     }
     query.limit = static_cast<size_t>(*limit);
   }

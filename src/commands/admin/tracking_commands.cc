@@ -32,8 +32,7 @@ std::optional<TrackingOptions> parse_tracking(CommandContext& context) {
     const bool more = i + 1 < context.args.size();
     if (same_name(word, "REDIRECT") && more) {
       if (wanted.redirect.client != 0) {
-        context.reply.error("ERR A client can only redirect to a single other client");
-        return std::nullopt;
+        return refuse(context, "ERR A client can only redirect to a single other client");
       }
       const auto id = integer_argument(context, ++i);
       if (!id) return std::nullopt;
@@ -49,8 +48,7 @@ std::optional<TrackingOptions> parse_tracking(CommandContext& context) {
     } else if (same_name(word, "NOLOOP")) {
       wanted.no_loop = true;
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   return options;

@@ -28,13 +28,11 @@ std::optional<uint64_t> milliseconds_argument(CommandContext& context, size_t in
       integer_argument(context, index, "ERR timeout is not an integer or out of range");
   if (!timeout) return std::nullopt;
   if (*timeout < 0) {
-    context.reply.error("ERR timeout is negative");
-    return std::nullopt;
+    return refuse(context, "ERR timeout is negative");
   }
   const int64_t now = static_cast<int64_t>(context.now_ms());
   if (*timeout > std::numeric_limits<int64_t>::max() - now) {
-    context.reply.error("ERR timeout is out of range");
-    return std::nullopt;
+    return refuse(context, "ERR timeout is out of range");
   }
   return static_cast<uint64_t>(*timeout);
 }

@@ -38,8 +38,7 @@ std::optional<int64_t> option_value(CommandContext& context, size_t at, int64_t 
                                     std::string_view error) {
   const auto value = integer_argument(context, at);
   if (!value || (*value >= 0 && *value <= most)) return value;
-  context.reply.error(error);
-  return std::nullopt;
+  return refuse(context, error);
 }
 
 // Returns nothing after writing an error reply.
@@ -61,8 +60,7 @@ std::optional<RestoreOptions> restore_options(CommandContext& context, size_t fi
           option_value(context, ++at, UINT8_MAX, "ERR Invalid FREQ value, must be >= 0 and <= 255");
       if (!options.frequency) return std::nullopt;
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   return options;
@@ -228,8 +226,7 @@ std::optional<RestoreValue> value_to_restore(CommandContext& context,
   constexpr std::string_view kBadSeal = "ERR DUMP payload version or checksum are wrong";
   const auto names = payload ? check_value(context, *payload) : std::unexpected(kBadSeal);
   if (!names) {
-    context.reply.error(names.error());
-    return std::nullopt;
+    return refuse(context, names.error());
   }
   const uint64_t from_ms = *ttl_ms == 0 || options.from_epoch ? 0 : context.now_ms();
   return RestoreValue{*payload, from_ms + static_cast<uint64_t>(*ttl_ms), *names};

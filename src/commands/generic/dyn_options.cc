@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "quorate/cluster/ring.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
@@ -59,9 +60,9 @@ std::optional<uint8_t> quorum_argument(CommandContext& context, size_t index) {
   if (!value) return std::nullopt;
   const unsigned replicas = context.env.cluster().view().configured().replicas;
   if (*value >= 1 && *value <= replicas) return static_cast<uint8_t>(*value);
-  context.reply.error(fmt::format("ERR {} must be between 1 and {}, the number of replicas",
-                                  same_name(context.args[index - 1], "R") ? "R" : "W", replicas));
-  return std::nullopt;
+  return refuse(context,
+                fmt::format("ERR {} must be between 1 and {}, the number of replicas",
+                            same_name(context.args[index - 1], "R") ? "R" : "W", replicas));
 }
 
 }  // namespace quorate::redis

@@ -76,9 +76,8 @@ std::optional<RestorePolicy> restore_policy(CommandContext& context) {
     return RestorePolicy::append;
   if (same_name(context.args[3], "REPLACE")) return RestorePolicy::replace;
   if (same_name(context.args[3], "FLUSH")) return RestorePolicy::flush;
-  context.reply.error(
-      "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-  return std::nullopt;
+  return refuse(context,
+                "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
 }
 
 // Compiles the libraries in a FUNCTION DUMP payload. An error is the text of an error reply.

@@ -39,17 +39,14 @@ std::optional<ExpireOptions> expire_options(CommandContext& context) {
     } else if (same_name(option, "LT")) {
       options.lt = true;
     } else {
-      context.reply.error("ERR Unsupported option " + std::string(option));
-      return std::nullopt;
+      return refuse(context, "ERR Unsupported option " + std::string(option));
     }
   }
   if (options.nx && (options.xx || options.gt || options.lt)) {
-    context.reply.error("ERR NX and XX, GT or LT options at the same time are not compatible");
-    return std::nullopt;
+    return refuse(context, "ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (options.gt && options.lt) {
-    context.reply.error("ERR GT and LT options at the same time are not compatible");
-    return std::nullopt;
+    return refuse(context, "ERR GT and LT options at the same time are not compatible");
   }
   return options;
 }
@@ -126,8 +123,7 @@ bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, So
 std::optional<bool> rename_key(CommandContext& context, Existing existing) {
   KeyRef from = context.open(0);
   if (!from.exists && !context.is_continuation()) {
-    context.reply.error("ERR no such key");
-    return std::nullopt;
+    return refuse(context, "ERR no such key");
   }
   if (context.args[1] == context.args[2]) return existing == Existing::replaced;
   if (!context.is_continuation() && from.type() == storage::ElementType::time_series) {

@@ -65,8 +65,7 @@ std::optional<SortOptions> sort_options(CommandContext& context) {
     } else if (same_name(args[at], "GET") && left >= 1) {
       options.get.push_back(args[++at]);
     } else {
-      context.reply.error(kSyntaxError);
-      return std::nullopt;
+      return refuse(context, kSyntaxError);
     }
   }
   return options;

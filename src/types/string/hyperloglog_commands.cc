@@ -3,6 +3,7 @@
 // PFCOUNT stores no estimate in the value: it only reads, so every replica may run it.
 #include <string>
 
+#include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/object/hyperloglog.h"
 #include "quorate/protocol/table/command_table.h"

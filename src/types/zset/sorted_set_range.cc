@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "quorate/engine/arguments.h"
 #include "quorate/object/score.h"
 #include "quorate/runtime/words.h"
 

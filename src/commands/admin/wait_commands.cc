@@ -126,9 +126,7 @@ void waitaof_command(CommandContext& context) {
     context.reply.integer(0);
     return context.reply.integer(0);
   }
-  const auto copies = std::make_shared<RequestCopies>();
-  copies->add(context.request());
-  copies->seal();
+  const auto copies = std::make_shared<RequestCopies>(context.request());
   auto ended = [&engine = engine_of(context), copies,
                 finish = context.defer()](std::optional<unsigned> replicas) mutable {
     if (!replicas) return finish([](ReplyWriter& reply) { reply.error(kUnblocked); });

@@ -87,9 +87,7 @@ bool checks_key_count(CommandContext& context, std::string_view error = kNotAnIn
 // Runs the script on the shard of this node that owns its first key.
 void run_on_owner(CommandContext& context, ShardHandle<ShardEngine> owner, const Script& script,
                   bool read_only) {
-  const auto copies = std::make_shared<RequestCopies>();
-  copies->add(context.request());
-  copies->seal();
+  const auto copies = std::make_shared<RequestCopies>(context.request());
   owner.post([&origin = engine_of(context), copies, name = script.name,
               is_function = script.is_function, read_only,
               finish = context.defer()](ShardEngine& there) mutable {
@@ -162,9 +160,7 @@ void fetch_and_run_script(CommandContext& context) {
   Request fetch;
   fetch.spec = engine.commands().find(show);
   fetch.args = show;
-  const auto copies = std::make_shared<RequestCopies>();
-  copies->add(context.request());
-  copies->seal();
+  const auto copies = std::make_shared<RequestCopies>(context.request());
   run_on_other_nodes(engine, fetch)
       .then([&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
              finish = context.defer()](const NodeResponses& others) mutable {

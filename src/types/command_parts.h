@@ -35,16 +35,6 @@ std::optional<Enum> keyword_among(std::string_view word, const std::string_view 
   return std::nullopt;
 }
 
-inline void reply_bulk_or_null(ReplyWriter& reply, std::optional<std::string_view> text) {
-  if (!text) return reply.null();
-  reply.bulk(*text);
-}
-
-inline void reply_integer_or_null(ReplyWriter& reply, std::optional<int64_t> number) {
-  if (!number) return reply.null();
-  reply.integer(*number);
-}
-
 // Begins a map in RESP3. In RESP2 it begins an array, in which each entry is one element.
 inline void reply_map_or_array(ReplyWriter& reply, size_t entries) {
   if (reply.resp3()) return reply.map(entries);

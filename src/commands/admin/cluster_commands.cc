@@ -25,7 +25,6 @@
 #include "quorate/runtime/words.h"
 
 #include "commands/admin/reconfiguration_commands.h"
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

@@ -12,8 +12,6 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/events.h"
 
-#include "commands/generic/reply_parts.h"
-
 namespace quorate::redis {
 namespace {
 

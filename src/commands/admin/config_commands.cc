@@ -24,7 +24,6 @@
 #include "quorate/scripts/script_library.h"
 
 #include "commands/admin/reconfiguration_commands.h"
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

@@ -17,7 +17,6 @@
 
 #include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
@@ -152,11 +151,7 @@ void dyn_progress_command(CommandContext& context) {
       write_number(reply, "all", progress.all);
       write_text(reply, "unit", unit);
       reply.bulk("seconds-left");
-      if (left) {
-        reply.integer(static_cast<int64_t>(*left));
-      } else {
-        reply.null();
-      }
+      reply.integer_or_null(left);
     }
     report(std::string(out.view()));
   };

@@ -6,8 +6,6 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
-#include "commands/generic/reply_parts.h"
-
 namespace quorate::redis {
 namespace {
 

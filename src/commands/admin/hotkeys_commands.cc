@@ -17,7 +17,6 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

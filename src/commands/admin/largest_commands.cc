@@ -13,8 +13,6 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "commands/generic/reply_parts.h"
-
 namespace quorate::redis {
 namespace {
 

@@ -20,7 +20,6 @@
 #include "quorate/runtime/allocator.h"
 #include "quorate/storage/table/table.h"
 
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

@@ -16,7 +16,6 @@
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/admin/prefix_sample.h"
-#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {

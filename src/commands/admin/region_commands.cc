@@ -6,7 +6,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
 
-#include "commands/generic/reply_parts.h"
+#include "commands/generic/change_and_reply.h"
 
 namespace quorate::redis {
 namespace {

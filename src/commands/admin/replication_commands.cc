@@ -21,7 +21,7 @@
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 
-#include "commands/generic/reply_parts.h"
+#include "commands/generic/change_and_reply.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

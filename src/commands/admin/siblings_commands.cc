@@ -16,7 +16,6 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "commands/generic/dyn_options.h"
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

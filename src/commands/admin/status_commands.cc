@@ -17,7 +17,6 @@
 
 #include "commands/admin/database_diagnosis.h"
 #include "commands/admin/diagnosis.h"
-#include "commands/generic/reply_parts.h"
 
 namespace quorate::redis {
 namespace {

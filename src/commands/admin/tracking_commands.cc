@@ -12,7 +12,6 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/session/session_table.h"
 
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {

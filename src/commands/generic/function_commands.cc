@@ -24,7 +24,6 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/session/scripting/script_run.h"
 
-#include "commands/generic/reply_parts.h"
 #include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
@@ -127,11 +126,7 @@ void write_library(ReplyWriter& reply, const FunctionLibrary& library, bool with
     reply.map(3);
     write_text(reply, "name", script->name);
     reply.bulk("description");
-    if (description) {
-      reply.bulk(*description);
-    } else {
-      reply.null();
-    }
+    reply.bulk_or_null(description);
     reply.bulk("flags");
     const auto has = [&](const NamedBit& flag) { return script->has(flag.bit); };
     reply.set(static_cast<size_t>(std::ranges::count_if(kScriptFlags, has)));

@@ -231,13 +231,7 @@ void sort_command(CommandContext& context) {
   }
   if (options->stores) return store_list(context, values);
   context.reply.array(values.size());
-  for (const Text& value : values) {
-    if (value) {
-      context.reply.bulk(*value);
-    } else {
-      context.reply.null();
-    }
-  }
+  for (const Text& value : values) context.reply.bulk_or_null(value);
 }
 
 // ---- the table's entries

@@ -163,7 +163,7 @@ void arring_command(CommandContext& context) {
 
 void reply_array_value(ReplyWriter& reply, const ArrayRef& array, uint64_t index) {
   std::string scratch;
-  reply_bulk_or_null(reply, array.at(index, scratch));
+  reply.bulk_or_null(array.at(index, scratch));
 }
 
 // Writes one reply for each index of the span.

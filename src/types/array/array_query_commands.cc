@@ -199,7 +199,7 @@ void reply_array_bits(ReplyWriter& reply, const ArrayRef& array, ArraySpan span,
     }
     return true;
   });
-  reply_integer_or_null(reply, result);
+  reply.integer_or_null(result);
 }
 
 void arop_command(CommandContext& context) {

@@ -218,7 +218,7 @@ void bf_info_command(CommandContext& context, BloomRef& filter) {
   }
   for (const Field& field : fields) {
     if (has_names) reply.simple(field.name);
-    reply_integer_or_null(reply, field.value);
+    reply.integer_or_null(field.value);
   }
 }
 

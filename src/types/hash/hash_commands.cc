@@ -23,7 +23,7 @@ namespace {
 
 void reply_field(CommandContext& context, HashRef& hash, std::string_view field) {
   std::string scratch;
-  reply_bulk_or_null(context.reply, hash.get(field, scratch));
+  context.reply.bulk_or_null(hash.get(field, scratch));
 }
 
 enum class Parts : uint8_t { fields = 1, values = 2, both = 3 };

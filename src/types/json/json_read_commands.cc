@@ -129,7 +129,7 @@ void json_mget_command(CommandContext& context) {
   }
   context.reply.array(context.keys.size());
   for (const object::Key& key : context.keys) {
-    reply_bulk_or_null(context.reply, texts.at(key.name));
+    context.reply.bulk_or_null(texts.at(key.name));
   }
 }
 

@@ -1,7 +1,6 @@
 // XINFO. Source: Redis 7.2 t_stream.c.
 #include <algorithm>
 #include <array>
-#include <concepts>
 #include <optional>
 #include <span>
 #include <string>
@@ -46,17 +45,7 @@ std::optional<StreamRef> existing_stream(CommandContext& context) {
   return refuse(context, "ERR no such key");
 }
 
-// These write an entry of a map.
-void reply_info(ReplyWriter& reply, std::string_view name, std::string_view text) {
-  reply.bulk(name);
-  reply.bulk(text);
-}
-
-void reply_info(ReplyWriter& reply, std::string_view name, std::integral auto number) {
-  reply.bulk(name);
-  reply.integer(static_cast<int64_t>(number));
-}
-
+// Writes an entry of a map, with null for a number that is unknown.
 void reply_known(ReplyWriter& reply, std::string_view name, uint64_t number) {
   reply.bulk(name);
   if (number == StreamGroupState::kUnknown) return reply.null();
@@ -91,24 +80,24 @@ void reply_edge(ReplyWriter& reply, const StreamRef& stream, Way way) {
 }
 
 void reply_head(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head) {
-  reply_info(reply, "length", stream.length());
-  reply_info(reply, "radix-tree-keys", (stream.length() + 99) / 100);
-  reply_info(reply, "radix-tree-nodes", (stream.length() + 99) / 100 + 1);
-  reply_info(reply, "last-generated-id", stream_id_text(head.last_id));
-  reply_info(reply, "max-deleted-entry-id", stream_id_text(head.max_deleted_id));
-  reply_info(reply, "entries-added", head.entries_added);
-  reply_info(reply, "recorded-first-entry-id",
+  write_number(reply, "length", stream.length());
+  write_number(reply, "radix-tree-keys", (stream.length() + 99) / 100);
+  write_number(reply, "radix-tree-nodes", (stream.length() + 99) / 100 + 1);
+  write_text(reply, "last-generated-id", stream_id_text(head.last_id));
+  write_text(reply, "max-deleted-entry-id", stream_id_text(head.max_deleted_id));
+  write_number(reply, "entries-added", head.entries_added);
+  write_text(reply, "recorded-first-entry-id",
              stream_id_text(stream.first_id().value_or(StreamId{})));
 }
 
 void reply_producers(ReplyWriter& reply, StreamProducers producers) {
   const StreamProducers::Stats stats = producers.stats();
-  reply_info(reply, "idmp-duration", producers.limits().duration_s);
-  reply_info(reply, "idmp-maxsize", producers.limits().records_max);
-  reply_info(reply, "pids-tracked", stats.producers);
-  reply_info(reply, "iids-tracked", stats.records);
-  reply_info(reply, "iids-added", stats.added);
-  reply_info(reply, "iids-duplicates", stats.duplicates);
+  write_number(reply, "idmp-duration", producers.limits().duration_s);
+  write_number(reply, "idmp-maxsize", producers.limits().records_max);
+  write_number(reply, "pids-tracked", stats.producers);
+  write_number(reply, "iids-tracked", stats.records);
+  write_number(reply, "iids-added", stats.added);
+  write_number(reply, "iids-duplicates", stats.duplicates);
 }
 
 std::vector<std::pair<std::string, StreamGroupState>> groups_of(const StreamRef& stream) {
@@ -157,12 +146,12 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
     }
   }
   reply.map(8);
-  reply_info(reply, "name", name);
-  reply_info(reply, "last-delivered-id", stream_id_text(state.last_delivered));
+  write_text(reply, "name", name);
+  write_text(reply, "last-delivered-id", stream_id_text(state.last_delivered));
   reply_known(reply, "entries-read", state.entries_read);
   reply_known(reply, "lag", lag_of(stream, head, name, state));
-  reply_info(reply, "pel-count", all.size());
-  reply_info(reply, "nacked-count", released);
+  write_number(reply, "pel-count", all.size());
+  write_number(reply, "nacked-count", released);
   reply.bulk("pending");
   reply_deliveries(reply, all, count, true);
   reply.bulk("consumers");
@@ -171,11 +160,11 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   for (const auto& [consumer, seen] : consumers) {
     const Deliveries& own = by_consumer[consumer];
     reply.map(5);
-    reply_info(reply, "name", consumer);
-    reply_info(reply, "seen-time", seen.seen_ms);
-    reply_info(reply, "active-time",
-               seen.active_ms == 0 ? -1 : static_cast<int64_t>(seen.active_ms));
-    reply_info(reply, "pel-count", own.size());
+    write_text(reply, "name", consumer);
+    write_number(reply, "seen-time", seen.seen_ms);
+    write_number(reply, "active-time",
+                 seen.active_ms == 0 ? -1 : static_cast<int64_t>(seen.active_ms));
+    write_number(reply, "pel-count", own.size());
     reply.bulk("pending");
     reply_deliveries(reply, own, count, false);
   }
@@ -205,8 +194,7 @@ void reply_producers_patches(CommandContext& context) {
   auto stream = existing_stream(context);
   if (!stream) return;
   const std::vector<std::string> patches = StreamProducers::patches_of(*stream);
-  context.reply.array(patches.size());
-  for (const std::string& patch : patches) context.reply.bulk(patch);
+  write_text_array(context.reply, patches);
 }
 
 void xinfo_stream_command(CommandContext& context) {
@@ -231,7 +219,7 @@ void xinfo_stream_command(CommandContext& context) {
   reply_head(context.reply, *stream, head);
   reply_producers(context.reply, {*stream, context.env.settings()});
   if (whole) return reply_entries_and_groups(context.reply, *stream, head, count);
-  reply_info(context.reply, "groups", groups_of(*stream).size());
+  write_number(context.reply, "groups", groups_of(*stream).size());
   context.reply.bulk("first-entry");
   reply_edge(context.reply, *stream, Way::forward);
   context.reply.bulk("last-entry");
@@ -246,10 +234,10 @@ void xinfo_groups_command(CommandContext& context) {
   context.reply.array(groups.size());
   for (const auto& [name, state] : groups) {
     context.reply.map(6);
-    reply_info(context.reply, "name", name);
-    reply_info(context.reply, "consumers", stream->consumers(name).size());
-    reply_info(context.reply, "pending", stream->count_deliveries(name));
-    reply_info(context.reply, "last-delivered-id", stream_id_text(state.last_delivered));
+    write_text(context.reply, "name", name);
+    write_number(context.reply, "consumers", stream->consumers(name).size());
+    write_number(context.reply, "pending", stream->count_deliveries(name));
+    write_text(context.reply, "last-delivered-id", stream_id_text(state.last_delivered));
     reply_known(context.reply, "entries-read", state.entries_read);
     reply_known(context.reply, "lag", lag_of(*stream, head, name, state));
   }
@@ -277,10 +265,10 @@ void xinfo_consumers_command(CommandContext& context) {
   context.reply.array(consumers.size());
   for (const auto& [name, state] : consumers) {
     context.reply.map(4);
-    reply_info(context.reply, "name", name);
-    reply_info(context.reply, "pending", pending[name]);
-    reply_info(context.reply, "idle", since(state.seen_ms));
-    reply_info(context.reply, "inactive", state.active_ms == 0 ? -1 : since(state.active_ms));
+    write_text(context.reply, "name", name);
+    write_number(context.reply, "pending", pending[name]);
+    write_number(context.reply, "idle", since(state.seen_ms));
+    write_number(context.reply, "inactive", state.active_ms == 0 ? -1 : since(state.active_ms));
   }
 }
 

@@ -287,7 +287,7 @@ void run_operations(CommandContext& context, const std::vector<FieldOperation>& 
   make_room(*string, operations);
   context.reply.array(operations.size());
   for (const FieldOperation& operation : operations) {
-    reply_integer_or_null(context.reply, run_operation(*string, operation));
+    context.reply.integer_or_null(run_operation(*string, operation));
   }
 }
 

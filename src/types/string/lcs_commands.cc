@@ -117,8 +117,7 @@ void reply_ranges(ReplyWriter& reply, const Subsequence& found, const LcsOptions
     }
     if (options.with_lengths) reply.integer(static_cast<int64_t>(match.size));
   }
-  reply.bulk("len");
-  reply.integer(static_cast<int64_t>(found.text.size()));
+  write_number(reply, "len", found.text.size());
 }
 
 void lcs_command(CommandContext& context) {

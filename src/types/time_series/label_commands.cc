@@ -342,8 +342,7 @@ void label_command(CommandContext& context) {
               [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                 (*finish)([&](ReplyWriter& reply) {
                   if (!parts) return reply.error(error_text(parts.error()));
-                  reply.array(parts->size());
-                  for (const std::string& part : *parts) reply.bulk(part);
+                  write_text_array(reply, *parts);
                 });
               });
 }

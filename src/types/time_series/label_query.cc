@@ -117,8 +117,7 @@ void write_list(ReplyWriter& reply, std::string_view name,
                 const std::vector<std::string_view>& items) {
   reply.map(1);
   reply.bulk(name);
-  reply.array(items.size());
-  for (const std::string_view item : items) reply.bulk(item);
+  write_text_array(reply, items);
 }
 
 Rows reduce(const LabelQuery& query, const std::vector<const Match*>& members) {

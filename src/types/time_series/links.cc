@@ -111,10 +111,7 @@ void Links::run_one(CommandContext& context) {
                  context.keys[0]);
   context.reply.array(1 + links.steps_.size());
   context.reply.bulk(part.view());
-  for (const Words& step : links.steps_) {
-    context.reply.array(step.size());
-    for (const std::string& word : step) context.reply.bulk(word);
-  }
+  for (const Words& step : links.steps_) write_text_array(context.reply, step);
 }
 
 void reply_failure(CommandContext& context, const ParseError& error) {

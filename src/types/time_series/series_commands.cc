@@ -357,7 +357,7 @@ void ts_info_step(CommandContext& context, Links& links) {
   reply.simple("labels");
   write_labels(reply, series->labels());
   reply.simple("sourceKey");
-  reply_bulk_or_null(reply, root.source);
+  reply.bulk_or_null(root.source);
   write_rules(reply, root.rules);
   reply_named_number(reply, "ignoreMaxTimeDiff", root.ignored_time_ms);
   reply.simple("ignoreMaxValDiff");

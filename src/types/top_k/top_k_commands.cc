@@ -80,7 +80,7 @@ bool add_top_items(CommandContext& context, TopKRef& sketch,
   if (refuses_work(context, {increments.size(), probes, written_bytes})) return false;
   context.reply.array(increments.size() + more);
   for (const auto& [item, amount] : increments) {
-    reply_bulk_or_null(context.reply, sketch.add(item, amount, context.env.random()));
+    context.reply.bulk_or_null(sketch.add(item, amount, context.env.random()));
   }
   sketch.flush();
   return true;

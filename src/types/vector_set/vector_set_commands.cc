@@ -234,8 +234,7 @@ void vrange_command(CommandContext& context) {
     names.push_back(element.name);
     return true;
   });
-  reply.array(names.size());
-  for (const std::string_view name : names) reply.bulk(name);
+  write_text_array(reply, names);
 }
 
 constexpr Bits kReadsVectors = command_flag::kReadonly;

@@ -10,9 +10,12 @@
 #pragma once
 
 #include <charconv>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <iterator>
+#include <optional>
 #include <string_view>
 
 #include "quorate/protocol/resp/output_buffer.h"
@@ -25,8 +28,6 @@ inline constexpr std::string_view kPong = "+PONG\r\n";
 inline constexpr std::string_view kQueued = "+QUEUED\r\n";
 inline constexpr std::string_view kZero = ":0\r\n";
 inline constexpr std::string_view kOne = ":1\r\n";
-inline constexpr std::string_view kEmptyBulk = "$0\r\n\r\n";
-inline constexpr std::string_view kEmptyArray = "*0\r\n";
 inline constexpr std::string_view kNullBulk = "$-1\r\n";
 inline constexpr std::string_view kNullArray = "*-1\r\n";
 inline constexpr std::string_view kNull3 = "_\r\n";
@@ -85,6 +86,16 @@ class ReplyWriter {
 
   void null() { raw(resp3_ ? reply::kNull3 : reply::kNullBulk); }
   void null_array() { raw(resp3_ ? reply::kNull3 : reply::kNullArray); }
+
+  void bulk_or_null(std::optional<std::string_view> bytes) {
+    if (!bytes) return null();
+    bulk(*bytes);
+  }
+
+  void integer_or_null(std::optional<int64_t> value) {
+    if (!value) return null();
+    integer(*value);
+  }
 
   void array(size_t elements) { header('*', static_cast<int64_t>(elements)); }
   void map(size_t entries) {
@@ -150,5 +161,26 @@ class ReplyWriter {
   OutputBuffer* out_;
   bool resp3_;
 };
+
+// These two write one entry of a map.
+inline void write_text(ReplyWriter& reply, std::string_view name, std::string_view value) {
+  reply.bulk(name);
+  reply.bulk(value);
+}
+
+void write_number(ReplyWriter& reply, std::string_view name, std::integral auto value) {
+  reply.bulk(name);
+  reply.integer(static_cast<int64_t>(value));
+}
+
+void write_text_array(ReplyWriter& reply, const auto& texts) {
+  reply.array(texts.size());
+  for (const std::string_view text : texts) reply.bulk(text);
+}
+
+void write_text_map(ReplyWriter& reply, const auto& entries) {
+  reply.map(std::size(entries));
+  for (const auto& [name, value] : entries) write_text(reply, name, value);
+}
 
 }  // namespace quorate::redis

@@ -9,22 +9,10 @@
 
 #include "quorate/engine/command_context.h"
 #include "quorate/engine/read_key.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
-
-// The flags that the tables of commands name without their namespace.
-using command_flag::kAdmin;
-using command_flag::kBlocking;
-using command_flag::kConstantTime;
-using command_flag::kDenyOom;
-using command_flag::kFast;
-using command_flag::kHandsOnWork;
-using command_flag::kLoading;
-using command_flag::kNamesElement;
-using command_flag::kReadonly;
-using command_flag::kStale;
-using command_flag::kWrite;
 
 // Returns the position of the word among the names, as a value of the enum with the same order.
 template <class Enum, size_t N>

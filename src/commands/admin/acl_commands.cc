@@ -17,11 +17,11 @@
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/object/hex.h"
 #include "quorate/protocol/table/command_table.h"
 
 #include "commands/generic/change_and_reply.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -12,6 +12,7 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/client_names.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -20,7 +21,6 @@
 
 #include "commands/admin/client_filter.h"
 #include "commands/admin/pause_commands.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -19,13 +19,13 @@
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/words.h"
 
 #include "commands/admin/reconfiguration_commands.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

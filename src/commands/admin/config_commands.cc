@@ -17,6 +17,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -24,7 +25,6 @@
 #include "quorate/scripts/script_library.h"
 
 #include "commands/admin/reconfiguration_commands.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -17,7 +18,6 @@
 
 #include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -17,6 +17,7 @@
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/container_rule.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
@@ -27,8 +28,6 @@
 #include "quorate/scripts/script_library.h"
 #include "quorate/session/session_table.h"
 #include "quorate/storage/store/removal/key_pools.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

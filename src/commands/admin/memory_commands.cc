@@ -15,12 +15,11 @@
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/allocator.h"
 #include "quorate/storage/table/table.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -13,13 +13,12 @@
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

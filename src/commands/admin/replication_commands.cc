@@ -16,13 +16,13 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/promotion.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 
 #include "commands/generic/change_and_reply.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

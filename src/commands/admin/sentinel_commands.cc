@@ -17,10 +17,9 @@
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/engine/slot_ranges.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -16,12 +16,12 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "commands/generic/change_and_reply.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

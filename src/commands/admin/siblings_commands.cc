@@ -9,6 +9,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/object/baseline.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"
@@ -16,7 +17,6 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "commands/generic/dyn_options.h"
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

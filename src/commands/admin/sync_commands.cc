@@ -7,13 +7,12 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/replica/replica_admission.h"
 #include "quorate/session/session_table.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -9,10 +9,9 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/session/session_table.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -8,6 +8,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/engine/sketch_limit.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/change_feeds.h"
@@ -19,8 +20,6 @@
 #include "quorate/storage/table/eviction.h"
 #include "quorate/storage/value/element_ranges.h"
 #include "quorate/types/stream/stream_ref.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -14,6 +14,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/profiling/command_times.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
@@ -23,8 +24,6 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/session/scripting/script_run.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -24,14 +24,13 @@
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/engine/text_changes.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/recovery/commit_records.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

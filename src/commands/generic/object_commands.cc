@@ -7,11 +7,10 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/memory/store_compression.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

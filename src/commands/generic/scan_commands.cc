@@ -17,11 +17,10 @@
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/scan_pass.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/session/key_removal.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

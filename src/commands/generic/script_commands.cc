@@ -14,6 +14,7 @@
 #include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -21,8 +22,6 @@
 #include "quorate/scripts/script_library.h"
 #include "quorate/session/scripting/script_run.h"
 #include "quorate/storage/store/removal/key_pools.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -14,6 +14,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/store/consensus/election_store.h"
@@ -21,8 +22,6 @@
 #include "quorate/types/hash/hash_ref.h"
 #include "quorate/types/list/list_ref.h"
 #include "quorate/types/zset/sorted_set_ref.h"
-
-#include "commands/generic/spec_forms.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/engine/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -328,10 +328,6 @@ void xgroup_delconsumer_command(CommandContext& context) {
   context.reply.integer(static_cast<int64_t>(ids.size()));
 }
 
-void xgroup_help_command(CommandContext& context) {
-  reply_help(context.reply, "XGROUP", kGroupHelp);
-}
-
 void xreadgroup_command(CommandContext& context) {
   const auto options = parse_stream_read(context.args, true);
   if (!options) return context.reply.error(options.error());
@@ -415,8 +411,8 @@ constexpr CommandSpec kGroupSubcommands[] = {
     CommandSpec("destroy", 4, kWrite, kSecondDeleted, &xgroup_destroy_command, "key group", "5.0.0",
                 "O(C+P) B+ tree deletions for a group with C consumers and P pending entries.",
                 "Drops a group together with its consumers and pending entries."),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xgroup_help_command, "", "5.0.0",
-                "O(1)", "Lists the XGROUP subcommands and their arguments."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &help_command<kGroupHelp>, "",
+                "5.0.0", "O(1)", "Lists the XGROUP subcommands and their arguments."),
     CommandSpec("setid", -5, kWrite | kConstantTime, kSecondUpdated, &xgroup_setid_command,
                 "key group id-selector<id|new-id'$'> ENTRIESREAD=entriesread:integer/entries-read?",
                 "5.0.0", "O(1)", "Moves the position from which a group reads new entries.",

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
-#include "quorate/engine/help.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/engine/spec_forms.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/session/internal/propagated_command.h"
@@ -272,8 +272,6 @@ void xinfo_consumers_command(CommandContext& context) {
   }
 }
 
-void xinfo_help_command(CommandContext& context) { reply_help(context.reply, "XINFO", kInfoHelp); }
-
 // ---- the table's entries
 
 constexpr KeySpec kSecondRead[] = {{.flags = key_flag::kRo | key_flag::kAccess, .index = 2}};
@@ -301,8 +299,8 @@ constexpr CommandSpec kInfoSubcommands[] = {
                 "5.0.0", "O(1)",
                 "Reports the position, lag and pending count of each group of a stream.",
                 {.history = kGroupsHistory}),
-    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xinfo_help_command, "", "5.0.0",
-                "O(1)", "Lists the XINFO subcommands and their arguments."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &help_command<kInfoHelp>, "",
+                "5.0.0", "O(1)", "Lists the XINFO subcommands and their arguments."),
     CommandSpec("stream", -3, kReadonly | kConstantTime, kSecondRead, &xinfo_stream_command,
                 "key full-block(FULL COUNT=count:integer?)?", "5.0.0", "O(1)",
                 "Reports a stream's length and metadata, and with FULL its contents.",

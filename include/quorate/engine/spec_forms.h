@@ -1,5 +1,4 @@
-// The flags and the forms of CommandSpec that many commands of this module share. Thread: the
-// shard's.
+// The flags and the forms of CommandSpec that many commands share. Thread: the shard's.
 #pragma once
 
 #include <string_view>
@@ -11,6 +10,7 @@
 
 namespace quorate::redis {
 
+// The flags that the tables of commands name without their namespace.
 using command_flag::kAdmin;
 using command_flag::kAllowBusy;
 using command_flag::kAsking;
@@ -18,10 +18,12 @@ using command_flag::kBlocking;
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kHandsOnWork;
 using command_flag::kInternal;
 using command_flag::kLoading;
 using command_flag::kMayReplicate;
 using command_flag::kMovableKeys;
+using command_flag::kNamesElement;
 using command_flag::kNoAsyncLoading;
 using command_flag::kNoAuth;
 using command_flag::kNoMandatoryKeys;

@@ -16,6 +16,7 @@
 #include "quorate/protocol/table/type_ops.h"
 #include "quorate/rdb/rdb_input.h"
 #include "quorate/rdb/rdb_output.h"
+#include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/rdb_value.h"
 
 namespace quorate::redis {
@@ -114,6 +115,14 @@ uint64_t write_texts(RdbOutput& output, std::span<const DumpedElement> elements,
                      RdbEncoding /*encoding*/) {
   for (const DumpedElement& element : elements) output.text(element.*Text);
   return elements.size();
+}
+
+// RdbOps::read for a type with an RdbVisitor that adds the value that it visits to a key.
+template <class Filler>
+void read_with(RdbInput& input, RdbEncoding encoding, coordinator::KeySpace& space,
+               const coordinator::KeyRef& key, uint64_t /*expiry_ms*/) {
+  Filler filler(space, key);
+  read_value(input, encoding, filler);
 }
 
 inline std::string_view refuse_module_value(const ModuleValue& /*value*/) {

@@ -83,12 +83,6 @@ class HashFiller final : public RdbVisitor {
   const KeySpace& space_;
 };
 
-void read_hash_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
-                     uint64_t /*expiry_ms*/) {
-  HashFiller filler(space, key);
-  read_value(input, encoding, filler);
-}
-
 }  // namespace
 
 constinit const RdbOps kHashRdb{
@@ -101,7 +95,7 @@ constinit const RdbOps kHashRdb{
     .write = write_hash_value,
     .write_piece = write_hash_piece,
     .write_tail = write_no_tail,
-    .read = read_hash_value,
+    .read = read_with<HashFiller>,
 };
 
 }  // namespace quorate::redis

@@ -34,12 +34,6 @@ class ListFiller final : public RdbVisitor {
   ListRef list_;
 };
 
-void read_list_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
-                     uint64_t /*expiry_ms*/) {
-  ListFiller filler(space, key);
-  read_value(input, encoding, filler);
-}
-
 }  // namespace
 
 constinit const RdbOps kListRdb{
@@ -52,7 +46,7 @@ constinit const RdbOps kListRdb{
     .write = write_list_value,
     .write_piece = write_texts<&DumpedElement::value>,
     .write_tail = write_no_tail,
-    .read = read_list_value,
+    .read = read_with<ListFiller>,
 };
 
 }  // namespace quorate::redis

@@ -34,12 +34,6 @@ class SetFiller final : public RdbVisitor {
   SetRef set_;
 };
 
-void read_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
-                    uint64_t /*expiry_ms*/) {
-  SetFiller filler(space, key);
-  read_value(input, encoding, filler);
-}
-
 }  // namespace
 
 constinit const RdbOps kSetRdb{
@@ -52,7 +46,7 @@ constinit const RdbOps kSetRdb{
     .write = write_set_value,
     .write_piece = write_texts<&DumpedElement::name>,
     .write_tail = write_no_tail,
-    .read = read_set_value,
+    .read = read_with<SetFiller>,
 };
 
 }  // namespace quorate::redis

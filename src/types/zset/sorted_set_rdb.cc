@@ -55,12 +55,6 @@ class SortedSetFiller final : public RdbVisitor {
   SortedSetRef sorted_set_;
 };
 
-void read_sorted_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& space,
-                           const KeyRef& key, uint64_t /*expiry_ms*/) {
-  SortedSetFiller filler(space, key);
-  read_value(input, encoding, filler);
-}
-
 }  // namespace
 
 constinit const RdbOps kSortedSetRdb{
@@ -73,7 +67,7 @@ constinit const RdbOps kSortedSetRdb{
     .write = write_sorted_set_value,
     .write_piece = write_sorted_set_piece,
     .write_tail = write_no_tail,
-    .read = read_sorted_set_value,
+    .read = read_with<SortedSetFiller>,
 };
 
 }  // namespace quorate::redis

@@ -7,14 +7,11 @@
 #include <utility>
 
 #include "quorate/engine/shard_env.h"
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
-
-// The reads of a key are spread over its replicas, so each reports more keys than are wanted.
-constexpr size_t kReportedHotKeys = 4 * HotKeyOptions::kCountMax;
 
 // The size of a line such as "$12\r\n".
 size_t resp_header_bytes(size_t number) {
@@ -27,37 +24,6 @@ size_t resp_request_bytes(Args args) {
   size_t bytes = resp_header_bytes(args.size());
   for (const std::string_view arg : args) bytes += resp_header_bytes(arg.size()) + arg.size() + 2;
   return bytes;
-}
-
-// Calls `visit` for the numbers of a report, in the order of their encoding.
-template <class Report, class Visit>
-void visit_hot_key_numbers(Report& report, Visit visit) {
-  auto& options = report.options;
-  for (auto* number : {&options.started_ms, &options.count, &options.sample_ratio,
-                       &report.duration_ms, &report.user_cpu_ms, &report.system_cpu_ms}) {
-    visit(*number);
-  }
-  for (auto& metric : report.metrics) {
-    for (auto* sum : {&metric.of_all, &metric.of_selected_slots, &metric.of_sampled}) visit(*sum);
-  }
-}
-
-std::optional<HotKeyReport> decode_hot_key_report(std::string_view encoded) {
-  object::ByteReader in(encoded);
-  HotKeyReport report;
-  const auto slots = object::SlotSet::decode(in);
-  report.active = in.byte() != 0;
-  visit_hot_key_numbers(report, [&in](uint64_t& number) { number = in.varint(); });
-  for (size_t i = 0; i < HotKeyOptions::kMetrics; ++i) {
-    report.options.tracks[i] = in.byte() != 0;
-    for (uint64_t left = in.varint(); left != 0 && in.ok(); --left) {
-      const std::string_view name = in.sized();
-      report.metrics[i].keys.add(name, in.varint());
-    }
-  }
-  if (!slots || !in.ok()) return std::nullopt;
-  report.options.slots = *slots;
-  return report;
 }
 
 }  // namespace
@@ -98,41 +64,26 @@ std::vector<WeightedKey> HeavyHitters::top(size_t count) const {
 
 // ---- HotKeyReport
 
-std::string HotKeyReport::encode() const {
-  std::string bytes;
-  options.slots.encode(bytes);
-  object::ByteWriter out(bytes);
-  out.byte(active ? 1 : 0);
-  visit_hot_key_numbers(*this, [&out](uint64_t number) { out.varint(number); });
-  for (size_t i = 0; i < HotKeyOptions::kMetrics; ++i) {
-    out.byte(options.tracks[i] ? 1 : 0);
-    const std::vector<WeightedKey> keys = metrics[i].keys.top(kReportedHotKeys);
-    out.varint(keys.size());
-    for (const WeightedKey& key : keys) {
-      out.sized(key.name);
-      out.varint(key.weight);
-    }
-  }
-  return bytes;
-}
+std::string HotKeyReport::encode() const { return wire::encode(*this); }
 
 void HotKeyReport::merge(std::string_view encoded) {
-  auto other = decode_hot_key_report(encoded);
-  if (!other || other->options.started_ms < options.started_ms) return;
-  if (other->options.started_ms > options.started_ms) {
-    *this = std::move(*other);
+  object::ByteReader in(encoded);
+  auto other = wire::read<HotKeyReport>(in);
+  if (!in.ok() || other.options.started_ms < options.started_ms) return;
+  if (other.options.started_ms > options.started_ms) {
+    *this = std::move(other);
     return;
   }
-  active = active || other->active;
-  duration_ms = std::max(duration_ms, other->duration_ms);
-  user_cpu_ms += other->user_cpu_ms;
-  system_cpu_ms += other->system_cpu_ms;
+  active = active || other.active;
+  duration_ms = std::max(duration_ms, other.duration_ms);
+  user_cpu_ms += other.user_cpu_ms;
+  system_cpu_ms += other.system_cpu_ms;
   for (size_t i = 0; i < HotKeyOptions::kMetrics; ++i) {
-    const Metric& added = other->metrics[i];
+    const Metric& added = other.metrics[i];
     metrics[i].of_all += added.of_all;
     metrics[i].of_selected_slots += added.of_selected_slots;
     metrics[i].of_sampled += added.of_sampled;
-    for (const WeightedKey& key : added.keys.top(kReportedHotKeys)) {
+    for (const WeightedKey& key : added.keys.top(kReportedKeys)) {
       metrics[i].keys.add(key.name, key.weight);
     }
   }

@@ -25,6 +25,8 @@ class ShardEnv;
 struct WeightedKey {
   std::string name;
   uint64_t weight = 0;
+
+  void fields(this auto& self, auto& io) { io(self.name, self.weight); }
 };
 
 // HeavyHitters sums weights by name in bounded memory. It is the Space-Saving algorithm (Metwally
@@ -67,6 +69,9 @@ struct HotKeyOptions {
 
 // The results of one or more shards.
 struct HotKeyReport {
+  // The reads of a key are spread over its replicas, so each reports more keys than are wanted.
+  static constexpr size_t kReportedKeys = 4 * HotKeyOptions::kCountMax;
+
   struct Metric {
     uint64_t of_all = 0, of_selected_slots = 0, of_sampled = 0;  // sums over commands
     HeavyHitters keys = {};
@@ -78,6 +83,20 @@ struct HotKeyReport {
   std::array<Metric, HotKeyOptions::kMetrics> metrics = {};
 
   // The encoding has only the heaviest keys.
+  template <class Io>
+  void fields(this auto& self, Io& io) {
+    io(self.options.slots, self.active, self.options.started_ms, self.options.count,
+       self.options.sample_ratio, self.duration_ms, self.user_cpu_ms, self.system_cpu_ms);
+    for (auto& metric : self.metrics)
+      io(metric.of_all, metric.of_selected_slots, metric.of_sampled);
+    for (size_t i = 0; i < HotKeyOptions::kMetrics; ++i) {
+      std::vector<WeightedKey> keys = self.metrics[i].keys.top(kReportedKeys);
+      io(self.options.tracks[i], keys);
+      if constexpr (Io::kReads) {
+        for (const WeightedKey& key : keys) self.metrics[i].keys.add(key.name, key.weight);
+      }
+    }
+  }
   std::string encode() const;
   // Adds an encoded report. Of two sessions the later one wins. Malformed bytes are ignored.
   void merge(std::string_view encoded);

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/search/shard_search.h"
 #include "quorate/session/session_table.h"
@@ -91,7 +92,7 @@ std::optional<Part> try_part(ShardSearch& search, const NodeShare& share, uint64
   };
   Pace pace = worker.pace(deadline_us);
   std::string part = share.plan.compute_part({worker, *live, pace, sees});
-  if (share.wants_stamps) transactions.stamp().append_to(part);
+  if (share.wants_stamps) wire::append(part, transactions.stamp());
   // A dropped index has stopped following the keys.
   if (live->is_dropped()) return fail_no_index();
   // Slots may have moved away while the fiber was suspended.

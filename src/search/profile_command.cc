@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 #include "search/command_lists.h"
 #include "search/index_request.h"
@@ -31,26 +31,18 @@ std::string compute_profiled_part(const IndexPlan& plan, ShardScope scope) {
   scope.profile = &clauses;
   const runtime::Clock& clock = scope.worker.env().loop().clock();
   const uint64_t began_us = clock.latest_us();
+  const std::string inner = plan.compute_part(scope);
   std::string part;
-  object::ByteWriter out(part);
-  out.sized(plan.compute_part(scope));
-  out.varint(clock.latest_us() - began_us);
-  for (const ClauseProfile& clause : clauses) {
-    out.sized(clause.type);
-    out.sized(clause.term);
-    for (const uint64_t count : {clause.estimate, clause.tests, clause.matches, clause.children})
-      out.varint(count);
-  }
+  wire::Writer{part}(inner, clock.latest_us() - began_us, wire::rest(clauses));
   return part;
 }
 
 // Reads a clause and those below it.
 void write_clause_profile(ReplyWriter& reply, object::ByteReader& in, bool is_limited,
                           unsigned depth, Pace& pace) {
-  const std::string_view type = in.sized(), term = in.sized();
-  const uint64_t estimate = in.varint(), tests = in.varint(), matches = in.varint();
-  const uint64_t children = in.count(1);
-  if (!in.ok() || depth > 2 * kQueryDepthMax) throw Refusal(kMalformedProfile);
+  const auto [type, term, estimate, tests, matches, children] = wire::read<ClauseProfile>(in);
+  if (!in.ok() || children > in.remaining() || depth > 2 * kQueryDepthMax)
+    throw Refusal(kMalformedProfile);
   pace.step(16);
   reply.map(4 + !term.empty() + (children != 0));
   reply.simple("Type");

@@ -9,7 +9,7 @@
 #include <set>
 #include <utility>
 
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 #include "search/command_lists.h"
 #include "search/index_request.h"
@@ -124,16 +124,9 @@ std::string compute_corrections(const SpellCheck& check, const ShardScope& scope
     const Document& document = index.document(id);
     if (document.is_live && scope.sees(document.slot, document.key)) ++documents;
   }
-  std::string part;
-  object::ByteWriter out(part);
-  out.varint(documents);
+  std::string part = wire::encode(documents);
   for (const auto& [word, fields] : check.words) {
-    const Corrections corrections = corrections_on_shard(check, word, fields, scope);
-    out.varint(corrections.size());
-    for (const auto& [term, count] : corrections) {
-      out.sized(term);
-      out.varint(count);
-    }
+    wire::append(part, corrections_on_shard(check, word, fields, scope));
     if (part.size() > kPartResultBytesMax) throw Refusal(kResultTooLarge);
   }
   return part;

@@ -24,6 +24,10 @@ struct ClauseProfile {
   std::string_view type, term;
   uint64_t estimate = 0, tests = 0, matches = 0;
   uint64_t children = 0;
+
+  void fields(this auto& self, auto& io) {
+    io(self.type, self.term, self.estimate, self.tests, self.matches, self.children);
+  }
 };
 
 class Matcher {

@@ -3,23 +3,17 @@
 #include <algorithm>
 #include <ranges>
 
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/consensus/intent_kinds.h"
 
 namespace quorate::redis::search {
 
-void TransactionStamp::append_to(std::string& part) const {
-  object::ByteWriter out(part);
-  out.fixed64(mark);
-  out.fixed64(age_us);
-}
-
 std::optional<TransactionStamp> TransactionStamp::take_from(std::string& part) {
   constexpr size_t kStampBytes = 2 * sizeof(uint64_t);
   if (part.size() < kStampBytes) return std::nullopt;
-  object::ByteReader in(std::string_view(part).substr(part.size() - kStampBytes));
-  const TransactionStamp stamp{in.fixed64(), in.fixed64()};
+  const auto stamp =
+      wire::decode<TransactionStamp>(std::string_view(part).substr(part.size() - kStampBytes));
   part.resize(part.size() - kStampBytes);
   return stamp;
 }

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "quorate/engine/shard_env.h"
+#include "quorate/object/wire.h"
 
 #include "search/index/definition.h"
 
@@ -20,7 +21,7 @@ struct TransactionStamp {
   uint64_t mark = 0;             // It is drawn anew for each change.
   uint64_t age_us = UINT64_MAX;  // the time since that change
 
-  void append_to(std::string& part) const;
+  void fields(this auto& self, auto& io) { io(wire::fixed(self.mark), wire::fixed(self.age_us)); }
   // Removes the stamp from the part. Returns nothing if the part is too short.
   static std::optional<TransactionStamp> take_from(std::string& part);
 };

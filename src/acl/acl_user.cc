@@ -4,6 +4,7 @@
 #include <span>
 
 #include "quorate/acl/acl_text.h"
+#include "quorate/object/codec.h"
 #include "quorate/object/hex.h"
 #include "quorate/runtime/digest.h"
 #include "quorate/runtime/words.h"
@@ -15,9 +16,7 @@ constexpr size_t kDigestLetters = 64;
 
 uint64_t number_of(std::string_view name) {
   const runtime::Sha256 digest = runtime::sha256(name);
-  uint64_t number = 0;
-  for (size_t i = 0; i < sizeof(number); ++i) number = number << 8 | digest[i];
-  return std::max<uint64_t>(number, 1);
+  return std::max<uint64_t>(object::get_big_endian<uint64_t>(digest.data()), 1);
 }
 
 // Joins a selector in parentheses into one rule, even if it spans several arguments.

@@ -94,9 +94,7 @@ bool push_own(lua_State* lua, const char* field, int type) {
 
 std::string without_line_ends(std::string_view text) {
   std::string line(text);
-  for (char& c : line) {
-    if (c == '\r' || c == '\n') c = ' ';
-  }
+  std::ranges::replace_if(line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return line;
 }
 

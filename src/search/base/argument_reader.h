@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <initializer_list>
+#include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -31,6 +33,14 @@ class ArgumentReader {
   }
   bool skip_any(std::initializer_list<std::string_view> keywords) {
     return std::ranges::any_of(keywords, [this](std::string_view word) { return skip(word); });
+  }
+  // Consumes one of the names, and returns the enumerator with its position.
+  template <class Enum>
+  std::optional<Enum> skip_name(std::span<const std::string_view> names) {
+    for (size_t i = 0; i < names.size(); ++i) {
+      if (skip(names[i])) return static_cast<Enum>(i);
+    }
+    return std::nullopt;
   }
   // Refuses the next argument if it is one of these options, which RediSearch has.
   void refuse_any(std::initializer_list<std::string_view> options) {

@@ -11,15 +11,6 @@
 namespace quorate::redis::search {
 namespace {
 
-// Consumes one of the names, and returns the enumerator with its position.
-template <class Enum, size_t N>
-std::optional<Enum> skip_name(ArgumentReader& in, const std::array<std::string_view, N>& names) {
-  for (size_t i = 0; i < N; ++i) {
-    if (in.skip(names[i])) return static_cast<Enum>(i);
-  }
-  return std::nullopt;
-}
-
 VectorOptions parse_vector_options(ArgumentReader& outer) {
   constexpr uint64_t kLinksMax = 256;
   VectorOptions options;
@@ -32,9 +23,9 @@ VectorOptions parse_vector_options(ArgumentReader& outer) {
   std::optional<Metric> metric;
   for (ArgumentReader in(outer.list("vector similarity number of parameters")); !in.at_end();) {
     if (in.skip("TYPE")) {
-      type = skip_name<ComponentType>(in, kComponentTypeNames);
+      type = in.skip_name<ComponentType>(kComponentTypeNames);
     } else if (in.skip("DISTANCE_METRIC")) {
-      metric = skip_name<Metric>(in, kMetricNames);
+      metric = in.skip_name<Metric>(kMetricNames);
     } else if (in.skip("DIM")) {
       options.dimensions = in.count("DIM", 1, kDimensionsMax);
     } else if (in.skip("M")) {
@@ -93,7 +84,7 @@ bool parse_field_option(ArgumentReader& in, Field& field) {
 bool is_at_field(Args rest) {
   const auto follows_name = [&](size_t i) {
     ArgumentReader in(rest.subspan(std::min(i, rest.size())));
-    return in.skip("AS") || skip_name<FieldType>(in, kFieldTypeNames);
+    return in.skip("AS") || in.skip_name<FieldType>(kFieldTypeNames);
   };
   return follows_name(1) &&
          (!follows_name(2) || ArgumentReader(rest).skip_any({"WEIGHT", "SEPARATOR"}));
@@ -106,13 +97,13 @@ Field parse_field(ArgumentReader& in, const Definition& definition) {
   if (definition.find(field.name)) {
     throw Refusal("Duplicate field in schema - " + excerpt(field.name));
   }
-  const auto type = skip_name<FieldType>(in, kFieldTypeNames);
+  const auto type = in.skip_name<FieldType>(kFieldTypeNames);
   if (!type) throw Refusal("Invalid field type for field `" + excerpt(field.name) + "`");
   field.type = *type;
   if (field.type == FieldType::tag && !definition.on_json) field.separator = ',';
   if (field.type == FieldType::vector) field.vector = parse_vector_options(in);
   if (field.type == FieldType::shape && !is_at_field(in.rest()))
-    field.surface = skip_name<Surface>(in, kSurfaceNames).value_or(field.surface);
+    field.surface = in.skip_name<Surface>(kSurfaceNames).value_or(field.surface);
   while (!is_at_field(in.rest()) && parse_field_option(in, field)) {
   }
   return field;

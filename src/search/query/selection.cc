@@ -95,9 +95,7 @@ bool SharedOptions::parse(ArgumentReader& in) {
 }
 
 Scorer parse_scorer(ArgumentReader& in) {
-  for (size_t i = 0; i < std::size(kScorerNames); ++i) {
-    if (in.skip(kScorerNames[i])) return static_cast<Scorer>(i);
-  }
+  if (const auto scorer = in.skip_name<Scorer>(kScorerNames)) return *scorer;
   refuse_unsupported("SCORER " + excerpt(in.text("SCORER")));
 }
 

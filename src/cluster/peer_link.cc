@@ -53,12 +53,12 @@ void PeerLink::close(std::string reason) {
 
 void PeerLink::on_read(size_t size) {
   std::string_view bytes(read_buffer_.data(), size);
-  if (state_ == State::handshake) tls_handshake(bytes);
+  if (state_ == State::handshake) read_handshake(bytes);
   if (state_ == State::ready) read_frames(bytes);
 }
 
 // Leaves in `bytes` whatever follows the handshake.
-void PeerLink::tls_handshake(std::string_view& bytes) {
+void PeerLink::read_handshake(std::string_view& bytes) {
   bytes = handshake_->receive(bytes);
   send_handshake();
   if (state_ == State::handshake && handshake_->state() == PeerHandshake::State::done) {

@@ -125,7 +125,7 @@ class PeerLink final : private runtime::StreamHandler {
   void on_drained() override;
   void on_closed() override;
 
-  void tls_handshake(std::string_view& bytes);
+  void read_handshake(std::string_view& bytes);
   void send_handshake();
   void begin_frames();
   void read_frames(std::string_view bytes);

@@ -87,8 +87,7 @@ void PeerLink::read_frames(std::string_view bytes) {
   while (state_ == State::ready) {
     const auto message = reader_.next();
     if (!message) break;
-    owner_.on_message(*this, message->type, message->body);
-    if (message->ends_frame && state_ == State::ready) owner_.on_frame_end(*this);
+    owner_.on_message(*this, *message);
   }
   if (!reader_.status()) close("malformed frame: " + reader_.status().error().message);
 }

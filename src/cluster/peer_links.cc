@@ -298,8 +298,8 @@ void PeerLinks::replace_earlier(const PeerLink& accepted) {
   parts_.owner.on_incoming_reset(accepted.peer().node);
 }
 
-void PeerLinks::on_message(PeerLink& link, uint8_t type, std::string_view body) {
-  parts_.owner.on_message(link.peer().node, type, body);
+void PeerLinks::on_message(PeerLink& link, const PeerMessage& message) {
+  parts_.owner.on_message(link.peer().node, message.type, message.body);
 }
 
 void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {

@@ -29,12 +29,12 @@ class Owner final : public PeerLinkOwner {
     EXPECT_TRUE(link.ready());
     ++readies;
   }
-  void on_message(PeerLink& link, uint8_t type, std::string_view body) override {
+  void on_message(PeerLink& link, const PeerMessage& message) override {
     EXPECT_EQ(readies, 1);
-    got.push_back({type, std::string(body)});
-    if (type == close_on) link.close("enough");
+    got.push_back({message.type, std::string(message.body)});
+    if (message.ends_frame) frame_ends.push_back(got.size());
+    if (message.type == close_on) link.close("enough");
   }
-  void on_frame_end(PeerLink&) override { frame_ends.push_back(got.size()); }
   void on_closed(PeerLink&, const std::string& reason) override {
     EXPECT_TRUE(closed.empty()) << "told twice";
     closed = reason;

@@ -46,10 +46,8 @@ class PeerLinkOwner {
   // Called when the peer has authenticated. From now on link.peer() is valid and messages may be
   // sent.
   virtual void on_ready(PeerLink& link) = 0;
-  // `body` is valid only during the call. The owner must ignore unknown types.
-  virtual void on_message(PeerLink& link, uint8_t type, std::string_view body) = 0;
-  // Called after the last message of a frame. The peer sent the frame's messages as one batch.
-  virtual void on_frame_end(PeerLink& link) = 0;
+  // The body is valid only during the call. The owner must ignore unknown types.
+  virtual void on_message(PeerLink& link, const PeerMessage& message) = 0;
   virtual void on_closed(PeerLink& link, const std::string& reason) = 0;
   // Called when a pending write has completed, after the messages queued since have been flushed.
   virtual void on_drained(PeerLink& /*link*/) {}

@@ -176,8 +176,7 @@ class PeerLinks final : private PeerLinkOwner {
   // PeerLinkOwner
   runtime::Status judge(PeerLink& link, const PeerHello& peer) override;
   void on_ready(PeerLink& link) override;
-  void on_message(PeerLink& link, uint8_t type, std::string_view body) override;
-  void on_frame_end(PeerLink& /*link*/) override {}
+  void on_message(PeerLink& link, const PeerMessage& message) override;
   void on_closed(PeerLink& link, const std::string& reason) override;
   void on_drained(PeerLink& link) override;
 

@@ -136,10 +136,8 @@ MemberStatus Configuration::status_of(const Member& member) const {
 }
 
 Setting Configuration::setting() const {
-  return {std::string(kConfigurationSetting), version(), {}, encode()};
+  return {std::string(kConfigurationSetting), version(), {}, wire::encode(*this)};
 }
-
-std::string Configuration::encode() const { return wire::encode(*this); }
 
 // A later release may append fields.
 std::optional<Configuration> Configuration::decode(std::string_view bytes) {

@@ -83,7 +83,7 @@ class ConfigurationPaxos {
     bool may_have_forgotten = false;
 
     void fields(this auto& self, auto& io) {
-      std::string encoded = self.value ? self.value->encode() : "";
+      std::string encoded = self.value ? wire::encode(*self.value) : "";
       io(self.parent, self.promised.round, wire::fixed(self.promised.nonce), self.accepted.round,
          wire::fixed(self.accepted.nonce), self.may_have_forgotten, encoded);
       if constexpr (wire::Reads<decltype(io)>) {

@@ -10,6 +10,7 @@
 
 #include "quorate/cluster/configuration.h"
 #include "quorate/cluster/member_list.h"
+#include "quorate/object/wire.h"
 
 #include "cluster/gossip_message.h"
 
@@ -33,7 +34,7 @@ void read_list(std::string_view bytes) {
 void read_configuration(std::string_view bytes) {
   const auto configuration = cluster::Configuration::decode(bytes);
   require(!configuration ||
-          cluster::Configuration::decode(configuration->encode()) == configuration);
+          cluster::Configuration::decode(wire::encode(*configuration)) == configuration);
 }
 
 void read_message(std::string_view bytes) {

@@ -2,8 +2,8 @@
 #include <gtest/gtest.h>
 #include <string>
 
-#include "quorate/cluster/node_id.h"
 #include "quorate/coordinator/values/prepared_changes.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 
 #include "redis/reply_text.h"
@@ -32,9 +32,7 @@ class RecoveredTransactions : public testing::Test {
         shard.store->put(node.key(name), nullptr, {storage::Form::raw, 0, "new"});
       }
       prepared.end();
-      object::ByteWriter out(body_);
-      cluster::write_node_id(out, node.identity().node);
-      coordinator::encode_changes(prepared.take_new(), out);
+      wire::Writer{body_}(node.identity().node, prepared.take_new());
     });
     cluster_.world().run_for(kSecond);
   }

@@ -141,7 +141,6 @@ struct Configuration {
     io(self.number, self.forces, wire::fixed(self.cluster_key), self.stage, self.active, self.other,
        self.wanted, self.departures, self.generation);
   }
-  std::string encode() const;
   static std::optional<Configuration> decode(std::string_view bytes);
 
   friend bool operator==(const Configuration&, const Configuration&) = default;

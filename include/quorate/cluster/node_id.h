@@ -1,4 +1,4 @@
-// These helpers encode node ids in messages and hash them for tables.
+// NodeIdHash hashes node ids for tables.
 //
 // Thread: pure functions.
 #pragma once
@@ -21,16 +21,5 @@ struct NodeIdHash {
     return hash;
   }
 };
-
-inline void write_node_id(object::ByteWriter& out, const object::NodeId& id) {
-  out.raw({reinterpret_cast<const char*>(id.data()), id.size()});
-}
-
-inline object::NodeId read_node_id(object::ByteReader& in) {
-  object::NodeId id{};
-  const std::string_view bytes = in.raw(id.size());
-  std::copy(bytes.begin(), bytes.end(), id.begin());
-  return id;
-}
 
 }  // namespace quorate::cluster

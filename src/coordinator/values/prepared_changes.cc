@@ -19,18 +19,6 @@ storage::OwnedEntry absent_entry(std::string_view name) {
 
 }  // namespace
 
-void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out) {
-  out.varint(changes.size());
-  for (const SlotChanges& of : changes) {
-    out.varint(of.slot);
-    out.sized(of.batch);
-  }
-}
-
-std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
-  return wire::read<std::vector<SlotChanges>>(in);
-}
-
 uint64_t PreparedChanges::id_of(const object::Change& change) const {
   return object::Key::in_slot(change.slot, change.key, change.db, store_.shape().hash_seed).id();
 }

@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/cluster/node_id.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 
 #include "dispatch/transactions/loose_commit.h"
@@ -56,8 +56,8 @@ runtime::Async<void> RecoveredTransactions::complete_one(uint64_t transaction_id
   storage::CommitRecords& saved = env_.store().commit_records();
   const storage::CommitRecord record = saved.all().at(transaction_id);
   object::ByteReader in(record.body);
-  const object::NodeId origin = cluster::read_node_id(in);
-  const TransactionChanges changes = coordinator::decode_changes(in);
+  const auto origin = wire::read<object::NodeId>(in);
+  const auto changes = wire::read<TransactionChanges>(in);
   bool is_due = in.finished();
   if (!is_due) spdlog::error("The commit record of a transaction is malformed, and is dropped");
   if (is_due && !record.committed) is_due = co_await may_have_committed(origin, transaction_id);

@@ -70,8 +70,7 @@ std::string end_step(uint64_t transaction_id) {
 
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags) {
   std::string step = step_header(transaction_id, TransactionParticipant::kCommit | flags);
-  object::ByteWriter out(step);
-  coordinator::encode_changes(changes, out);
+  wire::append(step, changes);
   return step;
 }
 

@@ -17,6 +17,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
@@ -348,7 +349,7 @@ Async<void> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
   if (response.has_messages) decision_.messages += in.sized();
   run->read_replies(in);
   if (response.prepared) {
-    std::ranges::move(coordinator::decode_changes(in),
+    std::ranges::move(wire::read<TransactionChanges>(in),
                       std::back_inserter(participants_[participant].changes));
   } else if (writes) {
     note(Effects::irrevocable);

@@ -19,6 +19,7 @@
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/transactions/change_applier.h"
@@ -78,7 +79,7 @@ class TransactionStep {
       if (keys_.back().db >= env_.settings().databases) return false;
     }
     if (has(Participant::kCommit)) {
-      applier_ = std::make_unique<ChangeApplier>(env_, coordinator::decode_changes(in));
+      applier_ = std::make_unique<ChangeApplier>(env_, wire::read<TransactionChanges>(in));
       return in.finished() && keys_.empty();
     }
     if (has(Participant::kRemoteKeys))
@@ -534,7 +535,7 @@ class TransactionStep {
              (messages_.empty() ? 0 : Participant::kHasMessages));
     if (!messages_.empty()) out.sized(messages_);
     for (size_t i = 0; i < run_->size(); ++i) out.sized(run_->reply(i));
-    if (has(Participant::kPrepare)) coordinator::encode_changes(branch_->take_new_changes(), out);
+    if (has(Participant::kPrepare)) wire::append(response, branch_->take_new_changes());
     if (remote_keys_ != nullptr) remote_keys_->encode_requests(response);
     if (done_) std::exchange(done_, nullptr)(response);
   }

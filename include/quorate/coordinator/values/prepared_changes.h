@@ -45,9 +45,6 @@ struct SlotChanges {
 
   void fields(this auto& self, auto& io) { io(wire::slot(self.slot), self.batch); }
 };
-void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out);
-// Malformed input makes `in` fail.
-std::vector<SlotChanges> decode_changes(object::ByteReader& in);
 
 class PreparedChanges final : private storage::PrepareObserver {
  public:

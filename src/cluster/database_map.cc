@@ -3,26 +3,16 @@
 #include <numeric>
 #include <utility>
 
-#include "quorate/object/codec.h"
-
 namespace quorate::cluster {
-namespace {
-
-constexpr uint8_t kMapFormat = 1;
-
-}  // namespace
 
 DatabaseMap DatabaseMap::of(const MemberList& members) {
-  object::ByteReader in(members.value_of(kDatabasesSetting));
-  if (in.byte() != kMapFormat) return {};
-  DatabaseMap map;
-  while (in.remaining() > 0) map.stored_.push_back(static_cast<uint16_t>(in.varint()));
+  auto map = wire::decode<DatabaseMap>(members.value_of(kDatabasesSetting)).value_or(DatabaseMap());
   std::vector<uint16_t> each = map.stored_;
   std::ranges::sort(each);
   for (size_t i = 0; i < each.size(); ++i) {
     if (each[i] != i) return {};
   }
-  return in.ok() ? map : DatabaseMap();
+  return map;
 }
 
 void DatabaseMap::swap(uint16_t one, uint16_t other) {
@@ -35,11 +25,7 @@ void DatabaseMap::swap(uint16_t one, uint16_t other) {
 }
 
 Setting DatabaseMap::setting(const MemberList& members) const {
-  Setting setting = next_setting(members, kDatabasesSetting, {});
-  object::ByteWriter out(setting.value);
-  out.byte(kMapFormat);
-  for (const uint16_t stored : stored_) out.varint(stored);
-  return setting;
+  return next_setting(members, kDatabasesSetting, wire::encode(*this));
 }
 
 }  // namespace quorate::cluster

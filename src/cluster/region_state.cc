@@ -12,22 +12,6 @@ constexpr std::string_view kRegionSetting = "region", kRegionRecordPrefix = "reg
 constexpr std::string_view kRefusalPrefix = "refused by region ";
 constexpr unsigned kForgottenShift = 39, kRegionIncarnationShift = 40;
 
-// A record is stored as its setting's version, so that merging member lists keeps the greater one.
-uint64_t packed_record(const RegionRecord& record) {
-  return record.incarnation << kRegionIncarnationShift |
-         static_cast<uint64_t>(record.forgotten) << kForgottenShift | record.round;
-}
-
-RegionRecord unpacked_record(uint64_t number) {
-  constexpr uint64_t kForgottenBit = uint64_t{1} << kForgottenShift;
-  return {number >> kRegionIncarnationShift, (number & kForgottenBit) != 0, number % kForgottenBit};
-}
-
-RegionIdentity read_region_identity(object::ByteReader& in) {
-  const auto identity = wire::read<RegionIdentity>(in);
-  return in.ok() ? identity : RegionIdentity();
-}
-
 }  // namespace
 
 bool is_region_name(std::string_view name) {
@@ -46,7 +30,17 @@ Setting RegionIdentity::setting(const MemberList& members) const {
 }
 
 Setting RegionRecord::setting(std::string_view region) const {
-  return {std::string(kRegionRecordPrefix).append(region), packed_record(*this), {}, {}};
+  return {std::string(kRegionRecordPrefix).append(region), packed(), {}, {}};
+}
+
+uint64_t RegionRecord::packed() const {
+  return incarnation << kRegionIncarnationShift |
+         static_cast<uint64_t>(forgotten) << kForgottenShift | round;
+}
+
+RegionRecord RegionRecord::unpacked(uint64_t number) {
+  constexpr uint64_t kForgottenBit = uint64_t{1} << kForgottenShift;
+  return {number >> kRegionIncarnationShift, (number & kForgottenBit) != 0, number % kForgottenBit};
 }
 
 RegionState RegionState::of(const MemberList& members) {
@@ -54,11 +48,13 @@ RegionState RegionState::of(const MemberList& members) {
   for (const auto& [name, setting] : members.settings()) {
     if (name == kRegionSetting) {
       object::ByteReader in(setting.value);
-      state.identity = read_region_identity(in);
+      const auto stored = wire::read<RegionIdentity>(in);
+      if (in.ok()) state.identity = stored;
     } else if (name.starts_with(kRefusalPrefix)) {
       if (!setting.value.empty()) state.refused_by.insert(name.substr(kRefusalPrefix.size()));
     } else if (includes(setting)) {
-      state.others[name.substr(kRegionRecordPrefix.size())] = unpacked_record(setting.version);
+      state.others[name.substr(kRegionRecordPrefix.size())] =
+          RegionRecord::unpacked(setting.version);
     }
   }
   return state;
@@ -81,26 +77,6 @@ bool RegionState::is_linked_to(std::string_view region) const {
 
 bool RegionState::is_linked() const {
   return std::ranges::any_of(others, [](const auto& other) { return !other.second.forgotten; });
-}
-
-void RegionState::encode(object::ByteWriter& out) const {
-  out.raw(wire::encode(identity));
-  out.varint(others.size());
-  for (const auto& [name, record] : others) {
-    out.sized(name);
-    out.varint(packed_record(record));
-  }
-}
-
-RegionState RegionState::decode(object::ByteReader& in) {
-  RegionState state{read_region_identity(in), {}};
-  for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
-    const std::string name(in.sized());
-    const RegionRecord record = unpacked_record(in.varint());
-    if (!is_region_name(name) || record.incarnation == 0) in.reject();
-    state.others[name] = record;
-  }
-  return state;
 }
 
 Setting refusal_setting(const MemberList& members, std::string_view region, bool is_refused) {

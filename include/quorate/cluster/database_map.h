@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "quorate/cluster/member_list.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -40,10 +41,13 @@ class DatabaseMap {
   size_t size() const { return stored_.size(); }
   // Encodes the map as a setting that supersedes the one in `members`.
   Setting setting(const MemberList& members) const;
+  void fields(this auto& self, auto& io) { io(wire::tag(kFormat), wire::rest(self.stored_)); }
 
   friend bool operator==(const DatabaseMap&, const DatabaseMap&) = default;
 
  private:
+  static constexpr uint8_t kFormat = 1;
+
   std::vector<uint16_t> stored_;  // indexed by the shown number
 };
 

@@ -54,6 +54,16 @@ struct RegionRecord {
 
   friend auto operator<=>(const RegionRecord&, const RegionRecord&) = default;
   Setting setting(std::string_view region) const;
+  // A record is stored as its setting's version, so that merging member lists keeps the greater
+  // one.
+  uint64_t packed() const;
+  static RegionRecord unpacked(uint64_t number);
+  void fields(this auto& self, auto& io) {
+    uint64_t number = self.packed();
+    io(number);
+    io.assign(self, unpacked(number));
+    io.require(self.incarnation != 0);
+  }
 };
 
 struct RegionState {
@@ -72,9 +82,10 @@ struct RegionState {
   bool is_linked_to(std::string_view region) const;
   bool is_linked() const;
 
-  void encode(object::ByteWriter& out) const;
-  // Marks `in` as failed if the state is malformed.
-  static RegionState decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    io(self.identity, self.others);
+    for (const auto& other : self.others) io.require(is_region_name(other.first));
+  }
 };
 
 // Returns the setting that adds a region to RegionState::refused_by, or removes it.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
@@ -18,34 +19,22 @@ object::Key key_of(const object::Change& change) {
           change.db};
 }
 
-std::string entry_of(uint8_t flag, uint16_t slot, std::string_view value) {
-  std::string entry(1, static_cast<char>(flag));
-  object::ByteWriter out(entry);
-  out.varint(slot);
-  out.varint(0);
-  out.sized(value);
-  return entry;
-}
-
 struct TailEntry {
-  uint8_t flags;
-  uint64_t slot, db;
+  uint8_t flags = 0;
+  uint64_t slot = 0, db = 0;
   std::string_view name;
 
+  void fields(this auto& self, auto& io) { io(self.flags, self.slot, self.db, self.name); }
   TailKeys::Name key() const {
     return {static_cast<uint16_t>(db), std::string(name), static_cast<uint16_t>(slot)};
   }
 };
 
-TailEntry read_tail_entry(object::ByteReader& in) {
-  return {in.byte(), in.varint(), in.varint(), in.sized()};
-}
-
 std::string tail_entries_if(std::string_view all, const auto& is_kept) {
   std::string kept;
   for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
     const std::string_view rest = all.substr(all.size() - in.remaining());
-    const TailEntry entry = read_tail_entry(in);
+    const auto entry = wire::read<TailEntry>(in);
     if (in.ok() && is_kept(entry)) kept += rest.substr(0, rest.size() - in.remaining());
   }
   return kept;
@@ -65,7 +54,7 @@ std::string entries_beside(const TailKeys& other, std::string_view entries, cons
 
 bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
   for (object::ByteReader in(encoded); !in.finished();) {
-    const auto [flags, slot_number, db, name] = read_tail_entry(in);
+    const auto [flags, slot_number, db, name] = wire::read<TailEntry>(in);
     if (!in.ok() || slot_number >= object::kSlots || db >= shape.databases) return false;
     const auto slot = static_cast<uint16_t>(slot_number);
     const bool is_flush = (flags & kFlushFlag) != 0, is_loose = (flags & kLooseFlag) != 0;
@@ -169,10 +158,8 @@ void Tail::add(uint64_t turn, const object::Change& change, Durability durabilit
 
 void Tail::add(uint64_t turn, const storage::RecordId& outcome) {
   if (runtime::mutant(runtime::Mutant::outcome_kept)) return;
-  std::string name;
-  object::ByteWriter commit(name);
-  outcome.commit.encode(commit);
-  add(turn, std::string_view(entry_of(kOutcomeFlag, outcome.slot, name)));
+  const std::string name = wire::encode(outcome.commit);
+  add(turn, std::string_view(wire::encode(TailEntry{kOutcomeFlag, outcome.slot, 0, name})));
 }
 
 void Tail::add(uint64_t turn, std::string_view keys) {
@@ -221,7 +208,9 @@ void Tail::tear() {
   label(state_.hard_state().tail_term, true);
 }
 
-void Tail::note_discard() { extend(entry_of(kDiscardFlag, state_.group().slots.first(), {})); }
+void Tail::note_discard() {
+  extend(wire::encode(TailEntry{kDiscardFlag, state_.group().slots.first(), 0, {}}));
+}
 
 void Tail::resolve(const storage::Ballot& term, std::string keys) {
   QUORATE_ASSERT(!is_live_);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/runtime/join.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/portion_load.h"
 #include "quorate/storage/value/key_digest.h"
@@ -190,23 +191,22 @@ void SourcePage::load_places() {
   if (place_ == places_.size()) return places_done();
   const size_t end = std::min(places_.size(), place_ + load_window_);
   load_window_ = std::min(2 * load_window_, kNamedKeysMax);
-  const auto loaded = [self = shared_from_this(), end](const runtime::Status& status) {
-    self->response_.damaged = self->response_.damaged || !status;
-    if (--self->loading_ != 0) return;
-    self->add_places(end);
-    self->store().pins().release(self->slot_);
-  };
   store().pins().retain(slot_);
-  loading_ = 1;
+  const runtime::Join<runtime::Status> loads;
   const storage::Table& table = store().table();
   for (size_t i = place_; i < end; ++i) {
     const object::Key key{{}, places_[i].hash, slot_, places_[i].db};
     if (!table.has_database(key.db) || !store().core().is_cold(key)) continue;
     if (table.has_hash(key) && !table.counts(key.db, slot_).rows_shared) continue;
-    ++loading_;
-    store().load(key, loaded);
+    store().load(key, loads.expect());
   }
-  loaded({});
+  loads.then([self = shared_from_this(), end](const std::vector<runtime::Status>& results) {
+    for (const runtime::Status& status : results) {
+      if (!status) self->response_.damaged = true;
+    }
+    self->add_places(end);
+    self->store().pins().release(self->slot_);
+  });
 }
 
 // The key of a recent change may no longer exist. Only a walk lets the requester detect that

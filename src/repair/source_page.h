@@ -77,7 +77,6 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
   // How many keys are loaded at once. It starts small to bound the memory, and doubles while the
   // page is not full.
   size_t load_window_ = 8;
-  size_t loading_ = 0;
   std::optional<uint64_t> portion_end_;
   bool recent_ = false;
 };

@@ -35,7 +35,8 @@ std::unexpected<runtime::Error> try_again(const char* reason) {
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
-// The error is -TRYAGAIN, because another node takes over once gossip reports this one as impaired.
+// Fails if the local storage refuses writes. The error is -TRYAGAIN, because another node takes
+// over once gossip reports this one as impaired.
 runtime::Status can_store(const storage::ShardStore& store) {
   if (store.write_refusal().empty()) return {};
   return try_again("this node's storage does not accept writes");
@@ -50,7 +51,7 @@ struct Admission::Progress {
   bool loaded = false;      // if set, a key that is not in memory does not exist
   bool read = false;        // the local copy is as new as that of a read quorum
   bool lease_awaited = false, commit_awaited = false;
-  bool is_spreading = false;  // The quorum read also copies loose writes to a majority.
+  bool is_spreading = false;  // The quorum read is run to copy sub-majority writes to a majority.
   bool reads_all = true;      // the quorum read includes every healthy replica
 };
 
@@ -66,7 +67,8 @@ struct Admission::Ticket {
 
   bool changes() const { return need != Need::read; }
   bool looks_ahead() const { return run == nullptr; }
-  // Returns false, because a refused command does not wait.
+  // Sets the command's error. Always returns false, which for the await_*() functions means that
+  // the command does not wait.
   bool refuse(std::string_view reason, ErrorCode code = ErrorCode::try_again) {
     status = runtime::fail(code, std::string(reason));
     return false;
@@ -86,8 +88,9 @@ Admission::Admission(Parts parts)
       intents_(parts.scheduler.store().elections().intents()),
       send_window_(parts.scheduler.loop(), parts.replicator) {}
 
-// If this process was stopped or got no CPU time, another node may have become the leader
-// meanwhile. The view does not show that yet, and old requests in the sockets are read first.
+// Detects that this process was stopped or got no CPU time, and then distrusts its leadership and
+// its local copies. Another node may have been elected meanwhile, and old requests in the sockets
+// are read before the cluster view shows that.
 void Admission::check_for_pause() {
   const uint64_t now = clock_.monotonic_us();
   if (now < last_turn_us_ + kPauseUs) [[likely]]
@@ -165,8 +168,9 @@ uint64_t Admission::now_us() const {
   return now_us_;
 }
 
-// Whether a lease is enough to read the key locally. The lease only excludes other leaders: this
-// node must also have caught up, and its timed-out writes must have reached the replicas.
+// Whether a leader lease is enough to read the key locally. The lease only excludes other leaders.
+// This node must also have caught up, its timed-out writes must have reached the healthy replicas,
+// and the key must not use a sloppy quorum.
 bool Admission::lease_counts(const object::Key& key) const {
   return !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
          !view_->conflict_policies().sloppy(key.name);
@@ -307,7 +311,8 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   if (waits_for_intent(*ticket, key)) {
     return ticket->refuse("a transaction on the key is not complete yet");
   }
-  // A sloppy quorum needs no leader, because concurrent writes become siblings.
+  // Reads and writes with a sloppy quorum skip the leadership checks below. Such writes need no
+  // leader, because concurrent ones become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
   if (!settled && (!parts_.settled.claimed(key.slot) || lacks_term(*ticket, key))) {
@@ -388,11 +393,12 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
   if (may_use_lease && is_current(key, Certainty::to_read)) {
-    at.read = !ticket->looks_ahead();  // The lease may have expired when the command runs.
+    at.read = !ticket->looks_ahead();  // The lease may expire before the command runs.
     return false;
   }
   const bool stands_in = has_stand_ins(*ticket, key);
-  // A follower does not read ahead, because its copy may be stale again when the command runs.
+  // A follower starts no quorum read early for a pipelined command, because its copy may be stale
+  // again when the command runs.
   if (ticket->looks_ahead() && !stands_in && !view_->self_leads(key.slot)) return false;
   if (!view_->self_leads(key.slot) && !stands_in && has_expired(key)) {
     return ticket->refuse("only the key's coordinator can decide whether it has expired");
@@ -404,9 +410,9 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
 }
 
-// Whether this follower leaves the read to the leader instead of running a quorum read. It does if
-// it has a read lease, which merging another replica's changes would end. It also does for a
-// collection, because the replicas may never agree on one that keeps changing.
+// Whether this follower leaves a read with the cluster's R and W to the leader, instead of running
+// a quorum read. That requires read leases to be enabled, and either a lease from that leader,
+// which a read repair would end, or a collection, on which the replicas may never agree.
 bool Admission::belongs_to_leader(const Ticket& ticket, const object::Key& key) const {
   const ReadLeaseHolder& leases = parts_.replica_reads.leases();
   return leases.usable() && ticket.own.empty() && !view_->self_leads(key.slot) &&
@@ -414,8 +420,8 @@ bool Admission::belongs_to_leader(const Ticket& ticket, const object::Key& key) 
 }
 
 // Avoids the quorum read of a collection, because the replicas may never agree on one that keeps
-// changing. The command waits instead until the slot is settled, and then relies on the lease or on
-// confirm_term(). Returns false if that is not possible.
+// changing. The command waits instead until this leader has caught up on the slot, and then relies
+// on the leader lease or on confirm_term(). Returns false if the command cannot wait for that.
 bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
@@ -435,7 +441,8 @@ bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   return true;
 }
 
-// Confirms that this node is still the leader by committing an empty turn, like Raft's ReadIndex.
+// Resumes the command, if needed after confirming that this node is still the leader. As with
+// Raft's ReadIndex, that takes a round trip to a majority: an empty log entry is committed.
 void Admission::confirm_term(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const std::optional<TermId> term = parts_.elections.term_of(slot);
@@ -487,8 +494,8 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
     return std::min(wanted.read, static_cast<unsigned>(view_->stand_ins(at.key).size()));
   }
   if (!ticket.changes() || parts_.settled.settled(at.key.slot)) return wanted.read;
-  // The rest is for a write to a slot that is not settled. If the client has lowered only W, it
-  // wants to write during a partition, so R is lowered too.
+  // The rest is for a write to a slot on which this leader has not caught up yet. A client that has
+  // lowered W but not R wants to write during a partition, so R is lowered too.
   const unsigned healthy = view_->healthy_replicas(at.key.slot);
   const bool lowers_read = ticket.own.read == 0 && wanted.write < view_->quorum().write;
   const unsigned reachable = at.reads_all ? std::max(wanted.write, healthy) : wanted.write;
@@ -515,8 +522,8 @@ bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) c
   return (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
 }
 
-// Whether the slots have an unfinished transaction that the lock table does not protect: an intent
-// (prepare record) whose keys are not locked here, or a large value that may be half applied.
+// Whether one of the slots has an unfinished transaction whose keys are not locked here: its intent
+// (prepare record) has no entry in the lock table, or its large value may be half applied.
 bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   const uint64_t seed = parts_.scheduler.store().shape().hash_seed;
   return std::ranges::any_of(intents_.all(), [&](const auto& record) {

@@ -116,7 +116,7 @@ bool ShardCluster::claim(uint16_t slot) {
   return !recovers_transactions() && view_->has_elections() && elections_->may_order_writes(slot);
 }
 
-// This node leads no slot until it has applied the committed transactions that recovery found.
+// Whether recovery is still applying committed transactions. This node leads no slot until then.
 bool ShardCluster::recovers_transactions() {
   return scheduler_.store().commit_records().recovering();
 }
@@ -141,7 +141,7 @@ void ShardCluster::leave(std::function<void()> drained) {
 }
 
 void ShardCluster::part() {
-  // Send the responses of this turn first.
+  // Send the responses that are still buffered first.
   calls_.links().release_deferred();
   calls_.flush();
   bulk_.flush();
@@ -216,7 +216,8 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 }
 
 // Whether this node may expire or evict a key of the slot, which removes it on all replicas. Only
-// the leader may, and for an expiry it must have caught up, or it could miss an extended TTL.
+// the elected leader may, and only while the slot has no prepared transaction. For an expiry it
+// must also trust its clock and have heard from the replicas, or it could miss an extended TTL.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_leads(slot)) return false;
   if (scheduler_.store().elections().intents().has_intent_in(slot)) return false;
@@ -347,9 +348,9 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
 }
 
 // Reports changes of this shard's liveness. A shard is `returning`, and so yields the leadership to
-// others, while it catches up. Only its first catch-up counts, so that it keeps leading when
-// another member joins. A new node counts as `returning` only once it has fetched data, so that an
-// empty cluster does not change its leaders needlessly.
+// others, while it catches up, builds search indexes or is about to recover. Only its first
+// catch-up counts, so that it keeps leading when another member joins. A new node is `returning`
+// only once it has fetched data, so that an empty cluster does not change its leaders needlessly.
 void ShardCluster::report_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
@@ -382,7 +383,7 @@ void ShardCluster::end_turn() {
   replica_reads_.end_turn();
   elections_->end_turn();
   settled_.end_turn();
-  reads_.end_turn();  // The last other member may have left while commands wait for it.
+  reads_.end_turn();  // Runs even if alone: reads may be left from before the last peer left.
   puller_.end_turn();
   evictions_->end_turn();
   if (alone_) return;
@@ -417,8 +418,8 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   puller_.pull(slot, std::move(others), std::move(done));
 }
 
-// The slot is pulled from only one replica, because SlotSweep has checked that every replica has
-// this node's changes.
+// Drops a damaged slot and pulls it again. One replica is enough as the source, because SlotSweep
+// has checked that every replica has this node's changes.
 void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = scheduler_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));

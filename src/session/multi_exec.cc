@@ -89,12 +89,12 @@ MultiExec::Locks MultiExec::locks_for(const ExecRequest& whole) const {
   const bool colocated =
       env_.clustered() && !client_.is_internal && (client_.db != 0 || env_.settings().redirects);
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
-  // A routed EXEC needs no locks for its scripts, because the leader of the named keys first tries
-  // them without locks, and undoes them if that fails (speculation.h).
+  // An EXEC that names keys is sent to their leader. It needs no locks for its scripts, because the
+  // leader first runs them speculatively, and undoes them if that fails (speculation.h).
   const bool is_routed = env_.clustered() && !whole.request().keys.empty();
-  // That attempt is not allowed in two cases. If the client watches a missing key, an undone
-  // attempt that created the key would count as a change. If the client is internal, the routed
-  // script would lose that mark, and a replica would refuse the writes of its master's script.
+  // Speculation is not allowed in two cases. If the client watches a missing key, an undone attempt
+  // that created the key would count as a change. If the client is internal, the leader would not
+  // know that, and a replica of a Redis master would refuse the writes of that master's script.
   const bool cannot_speculate =
       env_.clustered() && whole.request().has_scripts &&
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));

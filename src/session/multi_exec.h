@@ -20,7 +20,7 @@ class SpanningWrites;
 
 class MultiExec {
  public:
-  // REQUIRES, of all functions but swap_databases(): the client is in a transaction.
+  // All methods except swap_databases() require that the client is between MULTI and EXEC.
   explicit MultiExec(Connection& connection)
       : connection_(connection), env_(connection.env()), client_(connection.client()) {}
 
@@ -28,7 +28,7 @@ class MultiExec {
   void refuse(const Request& request, std::string_view refusal);
   // Queues a request other than EXEC, or runs it if it is not to be queued.
   void queue(const Request& request);
-  // Closes the queue for EXEC. Returns false if that has ended the transaction with an error.
+  // Closes the queue. Aborts and returns false if a queued command was refused or is now forbidden.
   bool seal(AccessControl& access);
   // The locks that an EXEC takes as a distributed transaction. With `none` it is routed like a
   // single command instead. With `any_keys` it may also use keys that its commands do not name.

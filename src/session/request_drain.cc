@@ -59,8 +59,9 @@ bool watches_moving_key(const KeyPlacement& placement, const Session& session) {
 
 }  // namespace
 
-// A session may still have a write in flight if a reply is pending, or if it is blocked in a
-// command that may write.
+// A session counts as having a write in flight if a reply is pending, if it is blocked in a command
+// that may write, or if its blocking pop is trying a key. Internal clients, and requests that the
+// pause itself holds back, are not waited for.
 runtime::Async<bool> drain_writes(ShardEnv& env, SessionTable& sessions) {
   const auto have_ended = [&pause = sessions.pause()](const Session& session,
                                                       const BegunRequests& requests) {

@@ -23,8 +23,9 @@ RequestPath::RequestPath(Connection& connection, const Services& services)
       client_(connection.client()),
       services_(services) {}
 
-// A script whose reads are to be tracked gets a special origin. All commands of a transaction share
-// one origin, so an EXEC gets the special one also if it has both a script and a CLIENT CACHING.
+// The origin identifies the client to CLIENT TRACKING. A script whose reads are to be tracked gets
+// origin_of_script() instead of the client's usual origin. So does an EXEC with such a script, or
+// with a script and a CLIENT CACHING, because all commands of a transaction share one origin.
 uint64_t RequestPath::tracking_origin(const Request& request) const {
   if (request.spec == nullptr) return client_.origin;
   bool is_wanted = wants_next_reads(*client_.tracking);

@@ -27,10 +27,10 @@ namespace {
 constexpr size_t kReadBytesMin = 16 * 1024;
 // A session whose requests cannot run yet stops reading at this much buffered input, at the latest.
 constexpr size_t kBlockedInputBytesMax = 1 << 20;
-// The amount of buffered input that is run in one turn.
+// A session runs about this much of its buffered input in one pass of the event loop.
 constexpr size_t kWaitingBytesPerTurn = 64 * 1024;
-// When a turn has lasted this long, the rest of a read is left for the next turn, so that other
-// clients get their replies.
+// When a pass of the event loop has lasted this long, a session leaves the rest of its input for
+// the next pass, so that other clients get their replies.
 constexpr uint64_t kLongTurnUs = 4000;
 // The number of arguments is limited, because one that takes 6 bytes on the wire can take 100 bytes
 // of memory while its request runs.
@@ -303,7 +303,7 @@ bool Session::is_congested() const {
          services_.path.pause.applies_to(true);
 }
 
-// Reading pauses while much input waits to run, which puts backpressure on the client.
+// Whether to read from the socket. Reading pauses while much input waits to run (backpressure).
 bool Session::may_read() const {
   if (reading_ == Reading::ended) return false;
   if (!is_blocked() && backlog_ != Backlog::yielded && !replies().has_pending()) return true;
@@ -328,7 +328,8 @@ bool Session::on_end() {
   return true;
 }
 
-// Closes the connection once all complete requests have their replies.
+// After the input has ended, ends a blocking pop or WAIT, or closes the connection if all fully
+// received requests have their replies.
 void Session::close_if_idle() {
   QUORATE_ASSERT(reading_ == Reading::ended);
   if (unblock_client(false) || is_blocked() || backlog_ == Backlog::yielded ||
@@ -352,7 +353,8 @@ void Session::run_buffered_input() {
   }
 }
 
-// Returns the number of bytes consumed. It begins no further batch after `enough` bytes.
+// Parses and runs the requests in `input`, and returns the number of bytes consumed. It stops early
+// after `enough` bytes, or if this pass of the event loop has taken too long.
 size_t Session::run_batches(std::string_view input, size_t enough) {
   size_t done = 0;
   backlog_ = Backlog::none;

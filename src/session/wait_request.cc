@@ -61,9 +61,9 @@ runtime::Async<void> WaitRequest::run() {
   ended_(ending == Ending::with_count ? std::optional(copies()) : std::nullopt);
 }
 
-// Decides which nodes to ask about which slots. A node that has made loose writes is asked itself.
-// If it has failed and the connection's latest write went elsewhere, the present leaders are asked
-// instead, so that one failure does not make every later WAIT time out.
+// Decides which nodes WAIT asks about which slots: normally their present leaders. For a write that
+// needed no majority it asks the node that made the write, unless that node has failed and the
+// connection's latest write went elsewhere. So one failure does not make every later WAIT time out.
 void WaitRequest::collect() {
   const coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
@@ -107,8 +107,9 @@ runtime::Async<void> WaitRequest::count_all() {
   }
 }
 
-// Polls one part for its copies, and ends the WAIT once all parts have enough. It returns without
-// ending the WAIT if only this part has enough, or if the cluster view has changed.
+// Polls one shard of one node (`part`) for the number of replicas that have the writes, and ends
+// the WAIT once all of parts_ report enough. It returns without ending the WAIT if only this shard
+// reports enough, or if the cluster view has changed.
 runtime::Async<void> WaitRequest::count_copies(Part& part,
                                                const runtime::Future<bool>& has_new_view) {
   const Counts counts;

@@ -60,13 +60,13 @@ class Admission {
   // How sure this node must be that its copy of a key is current. At the leader, each level
   // includes the previous ones. At a follower, a read lease gives all levels except to_change.
   enum class Certainty : uint8_t {
-    to_change,  // This node has every acknowledged change of the slot (it is settled).
+    to_change,  // This node has every acknowledged change of the slot (SettledSlots).
     // This node also has a lease on the slot. If shows_uncommitted() is true, the reply must wait
     // for the commit.
     to_read_after_commit,
-    // In addition, the slot has no uncommitted change, or the key is a collection.
+    // As to_read_after_commit, but the slot has no uncommitted change, or the key is a collection.
     to_read,
-    // In addition, the slot has no uncommitted change at all, so the reply need not wait.
+    // As to_read, but without the exception for collections, so the reply need not wait.
     to_reply,
   };
   struct Parts {
@@ -85,16 +85,17 @@ class Admission {
   struct Ticket;
   using TicketRef = std::shared_ptr<Ticket>;
 
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: everything that `parts` refers to outlives this object.
   explicit Admission(Parts parts);
 
-  // REQUIRES: this precedes all other calls. Give each view to this object first and then to the
-  // parts, because they may wake waiting commands. Finally call send_window().resume().
+  // Sets the cluster view. REQUIRES: the first call precedes all other calls. The caller gives each
+  // view to this object before the objects in Parts, which may wake waiting commands, and finally
+  // calls send_window().resume().
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   SendWindowQueue& send_window() { return send_window_; }
   // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
-  // Call it when requests have arrived, so that leases are checked against a later time.
+  // Discards the cached time, so that leases are checked against a time after the requests arrived.
   void on_requests_arrived() { now_us_ = 0; }
   // Detects a pause of the process that was long enough for a failover. The node must then confirm
   // its terms and catch up again (settled_slots.h) before it trusts its own copies.
@@ -102,8 +103,8 @@ class Admission {
   uint64_t pauses() const { return pauses_; }
   void end_turn();
 
-  // Calls `run` when the command may run or is refused, possibly at once. REQUIRES: the keys belong
-  // to this shard, and their names stay valid until then.
+  // Calls `run`, possibly at once, when the command is allowed to run or has been refused.
+  // REQUIRES: the keys belong to this shard, and their names stay valid until `run` is called.
   void admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
              ShardScheduler::Run run);
   // Starts the disk loads and quorum reads of a pipelined command early, so that they overlap with
@@ -112,11 +113,12 @@ class Admission {
   void admit(const TicketRef& ticket, ShardScheduler::Run run);
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
-  // Whether a write must wait, so that the key never has uncommitted changes of both kinds: strict
-  // ones, which need a majority, and loose ones, which do not.
+  // Whether a write must wait, so that the key never has uncommitted changes both with a majority
+  // quorum (strict) and with a smaller W (loose).
   bool meets_other_kind(const object::Key& key, QuorumChoice own);
   // Whether a transaction that has locked keys in these slots may change them now. This node must
-  // lead the slots, have all their acknowledged changes, and reach W replicas.
+  // lead the slots, have all their acknowledged changes, reach W replicas, and have a trusted clock
+  // and writable storage. If the result is false, the catch-up of the slots is prioritized.
   bool rely_on(std::span<const uint16_t> slots);
 
   // Whether the local copy of the key is known to be current, without a quorum read.
@@ -131,9 +133,9 @@ class Admission {
   // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncommitted(const object::Key& key) const;
 
-  // Succeeds if this shard has every acknowledged key of those `slots` that it owns. The error code
-  // is `unsettled` while it is still catching up. If too few replicas are healthy for a catch-up,
-  // it succeeds anyway for a connection whose lowered R they satisfy.
+  // Succeeds if this node leads the slots, and this shard has every acknowledged key of those that
+  // it owns. The error code is `unsettled` while it is still catching up. If too few replicas are
+  // healthy for a catch-up, it succeeds anyway if there are enough for the lowered R in `own`.
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
       "the coordinator of some slots is still catching up with their replicas";
@@ -144,7 +146,7 @@ class Admission {
 
   // Moves the slot to the front of the catch-up queue, because a command waits for it.
   void hurry(uint16_t slot);
-  // Fails with the reason if this node cannot flush the slots now.
+  // Fails with the reason if this node may not run a FLUSHDB or FLUSHALL on the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;
 
  private:

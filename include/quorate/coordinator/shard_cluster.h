@@ -61,9 +61,9 @@ class ShardCluster final : private cluster::PeerDirectory {
     // Whether a new leader catches up with its replicas, so that its writes need no quorum read.
     bool settles = true;
     // The heartbeat of the gossip thread, which tells a long command from a pause of the process.
-    // If it is null, every long turn counts as a pause (Admission::check_for_pause).
+    // If it is null, every long pass of the event loop counts as a pause (check_for_pause()).
     const runtime::Heartbeat* heartbeat = nullptr;
-    // Called when this shard has done its part of the current stage of a move (slot_transfer.h).
+    // Called when this shard has done its part of a stage of rebalancing (slot_transfer.h).
     std::function<void(uint64_t ring_digest)> on_transferred = {};
     // Called when the connection to a node has ended, or when the node has open requests and sends
     // nothing. It is called repeatedly while that lasts.
@@ -78,11 +78,11 @@ class ShardCluster final : private cluster::PeerDirectory {
         std::make_shared<std::atomic<unsigned>>();
   };
 
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: everything that `parts` refers to outlives this object.
   ShardCluster(Parts parts, Settings settings);
   ~ShardCluster() override;
 
-  // Takes over an accepted connection for one of this shard's lanes.
+  // Takes over an accepted peer connection. `lane` says whether it is for bulk transfers.
   void accept(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream);
   // Drains the shard for a shutdown: it refuses new commands and gives up its leases, while work in
   // flight continues. `drained` is called when no more requests will arrive from other nodes
@@ -126,7 +126,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Sets a hook that returns the slots whose leadership this node must not hand over yet.
   using Withheld = std::function<object::SlotSet()>;
   void before_handover(Withheld hook) { before_handover_ = std::move(hook); }
-  // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
+  // Sets the links to other regions. REQUIRES: no view is set yet, and `regions` lives until the
+  // event loop has stopped.
   void set_regions(LinkedRegions& regions);
   // Whether all members, and the linked regions as far as is known, can read that data format.
   bool all_can_read(uint64_t format) const;
@@ -142,7 +143,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Records that this node has started from an older copy of its data directory. `synced` is called
   // once that record is on disk.
   void note_restore(runtime::Task synced);
-  // Sends the turn's peer requests. Call it after ShardScheduler::end_turn().
+  // Sends the peer requests of this event loop pass. Call it after ShardScheduler::end_turn().
   void end_turn();
 
   Admission& admission() { return admission_; }
@@ -161,7 +162,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   Terms& terms() { return terms_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
-  // REQUIRES: a view is set.
+  // Returns this shard's replication statistics. REQUIRES: a view is set.
   ClusterStats stats() const;
 
  private:
@@ -240,8 +241,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   bool linked_ = false;  // Another region replicates with this one.
   LinkedRegions* regions_ = nullptr;
   uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may still bring changes.
-  // `turn_of_ring_` is the last turn with changes before the latest change of the ring.
-  // `turn_of_loss_` is the last one before this node last lost the leadership of a slot.
+  // `turn_of_ring_` is the last log entry before the latest change of the ring. `turn_of_loss_` is
+  // the last log entry before this node last lost the leadership of a slot.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;

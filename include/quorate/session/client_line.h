@@ -11,7 +11,7 @@
 
 namespace quorate::redis {
 
-// The line ends with a newline.
+// Returns the client's line for CLIENT LIST, which ends with a newline.
 std::string client_line(const ShardEnv& env, const Session& session, uint64_t now_ms);
 std::string client_flags(const Session& session);
 // Returns the name of the client's ACL user.

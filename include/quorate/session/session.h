@@ -48,7 +48,7 @@ class Session final : public Connection, private TurnInput::Reader {
   size_t input_bytes() const { return input_.size(); }
   size_t argument_bytes() const { return parser_.argument_bytes(); }
   size_t transaction_bytes() const;
-  // Returns null if there is none.
+  // Returns the blocking command, such as BLPOP, that the client is in, or null.
   BlockingPop* blocking_pop() const { return path_.blocking_pop(); }
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool has_paused_retries() const { return path_.router().is_paused(); }
@@ -92,7 +92,7 @@ class Session final : public Connection, private TurnInput::Reader {
     turn_space,  // in TurnInput::read_space()
     collected,   // TurnInput has parsed them there, and has not run them yet.
   };
-  // Why the first request of input_ has not run, if it is complete and the session is not blocked.
+  // Why a fully received request is still in input_, although the session is not blocked.
   enum class Backlog : uint8_t {
     none,
     stopped,  // It waits for earlier replies.

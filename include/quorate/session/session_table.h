@@ -37,8 +37,8 @@ class ShardEngine;
 
 class SessionTable final : public ConnectedClients {
  public:
-  // It passes the services of `engine` to the parts of the sessions that use them. `replica_left`
-  // is called when the connection of a Redis replica has closed.
+  // The sessions use the services of `engine`. `replica_left` is called when the connection of a
+  // Redis replica has closed.
   SessionTable(ShardEngine& engine, std::function<void(uint64_t client_id)> replica_left);
   ~SessionTable() override;
   SessionTable(const SessionTable&) = delete;
@@ -85,24 +85,24 @@ class SessionTable final : public ConnectedClients {
 
   // Serves the requests that other nodes send for their clients. REQUIRES: `calls` outlives it.
   void serve_peers(cluster::PeerCalls& calls);
-  // Runs the requests that were parsed in this turn so far.
+  // Runs the requests that were parsed so far in this pass of the event loop.
   void run_parsed_requests();
-  // Like run_parsed_requests(), and then starts the requests that were routed to this shard in this
-  // turn.
+  // Like run_parsed_requests(), and then starts the requests that other nodes have sent in this
+  // pass of the event loop, and sends the requests that are queued for other nodes.
   void run_turn();
-  // Sends the replies of this turn, whose journal batch has been written.
+  // Sends the clients' replies. Call it in each event loop pass, after the journal was written.
   void flush();
   // Enforces `timeout` and the soft output limits, and frees idle buffers. It is called once a
   // second.
   void check_timeouts();
-  // See Session::refresh_user().
+  // Applies a change of the ACL users to all sessions; see Session::refresh_user().
   void refresh_users(bool reauthenticate);
   // Ends all blocking pops with -UNBLOCKED.
   void fail_blocking_pops();
   // Moves the waits of all blocking pops to the current owners of their keys.
   void reroute_blocking_pops();
   void for_each_blocking_pop(void (BlockingPop::*tell)());
-  // See PlacementGate::follow().
+  // Applies a new state of the colocation rules to the shard; see PlacementGate::follow().
   void follow_rules(const cluster::Colocation& state, bool has_served);
 
  private:

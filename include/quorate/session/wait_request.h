@@ -33,8 +33,8 @@ class WaitRequest {
 
   // `copies` has no value if CLIENT UNBLOCK has ended the wait with an error.
   using Ended = std::move_only_function<void(std::optional<unsigned> copies)>;
-  // `client` is used only during this call, and later found by its id. A `timeout_ms` of 0 means no
-  // timeout.
+  // Starts a WAIT for `wanted` replicas. A `timeout_ms` of 0 means no timeout. No reference to
+  // `client` is kept; it is later found by its id.
   static void start(ShardEnv& env, const SessionTable& sessions, ClientState& client,
                     int64_t wanted, uint64_t timeout_ms, Ended ended);
 

@@ -22,9 +22,9 @@ constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
 
-// Whether the candidate (the first vote) has missed a term whose leader has not voted yet. That
-// vote is worth waiting for, because only that leader has the receipts (receipts.h) of the term
-// before its own.
+// Whether a voter has installed a term above the candidate's promised ballot (the first vote's),
+// and that term's leader has not voted. Its vote is worth waiting for, because only that leader has
+// the recorded replies (receipts.h) of the term before its own.
 bool lacks_later_leader(const std::vector<Vote>& votes) {
   return std::ranges::any_of(votes, [&votes](const Vote& vote) {
     const Ballot& term = vote.hard_state.installed;
@@ -69,8 +69,8 @@ Async<Attempt> Candidate::run_election(uint64_t since_us) {
     if (!found) co_return std::unexpected(found.error());
     predecessors = *std::move(found);
     inheritance_.amend(probe.granted, *predecessors);
-    // The ballot must exceed those of the predecessors, because a replica rejects turns whose
-    // ballot is below that of its last storage::Rollback.
+    // The new ballot must exceed those of the groups that had these slots before, because a replica
+    // rejects log entries whose ballot is below that of its last storage::Rollback.
     for (const Inheritance::Predecessor& of : *predecessors) {
       if (of.source)
         probe.highest_round = std::max(probe.highest_round, of.source->hard_state.promised.round);
@@ -166,8 +166,8 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
 
 Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   TailRepair::Task task{ballot, plan.adopted, plan.sources, plan.discards_from};
-  // The sources may be damaged, and a damaged voter refuses pulls until it gets a ShareRequest.
-  // Adopting an empty tail from each source sends that request.
+  // A source with damaged data refuses pulls until it gets a ShareRequest. An empty entry in
+  // `task.adopted` makes TailRepair send that request to the source.
   if (plan.is_unverified) {
     for (const NodeId& source : plan.sources) task.adopted.push_back({source, {}, {}});
   }
@@ -187,8 +187,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   QUORATE_ASSERT(parts_.hard_state().promised == task.ballot && parts_.tail.is_frozen());
   if (!plan.adopted.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
-  // Some sources may be in quarantine (storage::Rollback), so that this replica would refuse their
-  // changes. A Transfer makes it accept them.
+  // This replica normally refuses changes from a source that may still have rolled-back writes
+  // (Rollback::quarantined). While a Transfer exists, it accepts changes from exactly the sources.
   const bool has_quarantine = !parts_.history().rollback.quarantined.empty();
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     exclusive.emplace(recovery_, task.sources);
@@ -223,8 +223,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
 
 void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
   QUORATE_ASSERT(parts_.hard_state().promised == ballot && parts_.hard_state().installed < ballot);
-  // Keep the discarded keys in the tail (tail.h) if another voter may still have their changes,
-  // because a rival candidate could adopt those until this term is established.
+  // Unless the discard is final, keep the keys marked as uncommitted (tail.h). Another voter may
+  // still have the discarded changes, and a rival could adopt them until a majority has this term.
   parts_.tail.resolve(ballot, plan.is_discard_final ? std::string() : parts_.tail.encoded());
   parts_.shard.store().update_intents(plan.records);
   storage::HardState hard_state = parts_.hard_state();

@@ -19,9 +19,9 @@ using object::SlotSet;
 using runtime::Async;
 using runtime::Status;
 
-// Returns the slots that may have changed after `end`, the last turn that a rollback has kept. The
-// replica records each slot's last turn only for its installed term, so it returns all slots if it
-// has no such term, or one later than that of `end`.
+// Returns the slots that may have changed after `end`, the last log entry that a rollback has kept.
+// It returns all slots if this replica has installed no term, or a later one than `end.term`,
+// because it records each slot's last entry only for its installed term.
 SlotSet Divergence::suspects(const storage::Position& end) const {
   const Ballot& term = parts_.hard_state().installed;
   if (term == Ballot() || term > end.term) return parts_.slots();

@@ -9,8 +9,8 @@
 namespace quorate::coordinator {
 namespace {
 
-// A leader's failure is detected within this time. If its last turn is older, the group was idle,
-// and the reported outage does not count from that turn.
+// The longest time that it takes to detect a leader's failure. If the leader's last log entry is
+// older than this, the group was idle, so the reported outage begins with the campaign instead.
 constexpr uint64_t kFailureDetectionUsMax = 3'000'000;
 
 std::string reason_for(const cluster::ClusterView& view, const Candidature& candidature) {

@@ -16,7 +16,8 @@ struct Candidature {
   uint64_t unserved_since_us = 0;
 };
 
-// `last_turn_us` is when this replica has last accepted a turn of the predecessor.
+// Returns the previous leader's liveness, and an estimate of when its outage began. `last_turn_us`
+// is when this replica last accepted a log entry from that leader, or 0.
 Candidature candidature_of(const cluster::ClusterView& view, const object::NodeId& predecessor,
                            uint64_t last_turn_us, uint64_t now_us);
 // Corrects the previous leader from the votes, in case the candidate has missed a term.

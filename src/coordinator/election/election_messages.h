@@ -77,8 +77,8 @@ struct VoteRequest {
 };
 
 // Asks for permission to fetch the receiver's uncommitted keys (tail.h), which the sender has
-// already marked as uncommitted in its own tail. The response is true if the sender may fetch them,
-// and the receiver has every committed change of `slots`.
+// already marked as uncommitted on its side. The response is true if the sender is allowed to fetch
+// them, and the receiver has every committed change of `slots`.
 struct ShareRequest {
   static constexpr auto kKind = ElectionKind::share;
   using Response = bool;

@@ -26,11 +26,12 @@ namespace quorate::coordinator {
 class ElectionHost {
  public:
   virtual ~ElectionHost() = default;
-  // Whether this node has finished its work as the slots' leader, and may vote for another.
+  // Whether this node has finished its work as the slots' leader, so that it can vote for another.
   virtual bool may_hand_over(const object::SlotSet& slots) = 0;
   // This node has begun or ceased to lead the slots, or elections were switched on or off.
   virtual void on_role_changed(const object::SlotSet& slots) = 0;
-  // The empty turn by which Group::doubt_term() confirms the term has committed or failed.
+  // Called when all empty log entries that Group::doubt_term() sent, to check that this node still
+  // leads, have committed or failed.
   virtual void on_doubt_resolved() = 0;
   // This node has won an election: a majority has promised its ballot with this round number.
   virtual void on_elected(uint64_t round) = 0;
@@ -45,7 +46,7 @@ class ElectionHost {
                            std::move_only_function<runtime::Status()> finish) = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.
   virtual uint64_t last_turn() const = 0;
-  // The first turn whose replies about the slot still wait for their write quorum.
+  // The first turn (log entry) for the slot whose client replies still wait for the write quorum.
   virtual uint64_t first_pending_turn(uint16_t slot) const = 0;
   // Sends the present turn to the slot's replicas, even if it has no changes.
   virtual void send_turn(uint16_t slot, size_t header_bytes) = 0;
@@ -71,8 +72,8 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  // Whether an election may discard uncommitted writes. It may if W is a majority and N > 1, either
-  // now or in the old groups that a move is replacing.
+  // Whether an election is allowed to discard uncommitted writes. It is if W is a majority and N >
+  // 1, either now or in the old groups that a change of the ring is replacing.
   bool may_discard_writes() const {
     if (view == nullptr) return false;
     const cluster::Quorum& before = view->source_quorum();
@@ -143,9 +144,9 @@ struct ElectionParts {
   // The quorum size. If the data of most voters counts as lost, all remaining voters are a quorum,
   // so that the slots can still move to new replicas.
   size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
-  // Whether this replica may promise ballots, install terms and accept turns. In a group that a
-  // move has created, it must first know that its old groups with these slots have held their last
-  // election (Phase::closed).
+  // Whether this replica is allowed to promise ballots, install terms and accept log entries. In a
+  // closed group it is not. In a group that a ring change has created, it must first know that its
+  // old groups with these slots have held their last election (Phase::closed).
   bool takes_part() const;
   // The node that the view names as the group's leader, or null.
   const object::NodeId* chosen_node() const;

@@ -45,18 +45,18 @@ class Planner {
     latest_ = std::max(latest_, last_);
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
-    // A voter that has restarted has lost the receipts (receipts.h) of its tail, so retries of
-    // those writes could not be deduplicated. Such tails are discarded if the other voters suffice
-    // for a plan. The candidate's own is discarded only if no other voter can have a tail, because
-    // the candidate may be the only source for overwriting theirs.
+    // A restarted voter has lost the recorded replies (receipts.h) of its uncommitted writes, so
+    // their retries could not be deduplicated. Discard those writes if the other voters suffice for
+    // a plan. If the candidate is such a voter, do so only if all have voted and nobody else has
+    // uncommitted writes, because the candidate may be the only source for overwriting them.
     const bool has_source = !has_forgotten_tail(own_) || has_only_tail();
     discards_forgotten_tails_ =
         has_source && others.size() >= majority() && check(others).has_value();
   }
 
   runtime::Result<ElectionPlan> plan() {
-    // Prefer a majority without other voters' tails. It has every committed change, so those tails
-    // can be discarded.
+    // First try a plan with only the candidate and the voters without uncommitted changes (a tail).
+    // If those suffice, they have every committed change, so the other tails can be discarded.
     Votes without_tails{&own_};
     std::ranges::copy_if(all_, std::back_inserter(without_tails),
                          [this](const Vote* vote) { return vote != &own_ && !vote->has_tail; });
@@ -64,9 +64,9 @@ class Planner {
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
     if (all_.size() < electorate_.voters) return std::unexpected(enough.error());
-    // All voters have responded, so go on even though committed changes may be missing. If every
-    // voter has changes to discard, none could serve as a source, so keep those of the voter with
-    // the latest tail.
+    // All voters have responded, so go on even though committed changes may be missing. If all have
+    // changes to discard, none could be a source, so keep those of the voter with the latest
+    // tail_term, preferring voters without may_have_diverged().
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
       trusted_ = std::ranges::max(all_, {}, [this](const Vote* vote) {
@@ -91,9 +91,9 @@ class Planner {
   }
 
   // Plans a rollback after a majority has lost power: the group returns to the longest gapless
-  // prefix of the last term that a voter has. That prefix must include every synced commit. It does
-  // if the previous leader has a gapless prefix too, or if a majority has no later turn. Otherwise
-  // this returns nothing.
+  // prefix of the last term's log that a voter has. Returns nothing unless that prefix surely has
+  // every synced commit, which requires that the previous leader has a gapless prefix too, or that
+  // a majority is undamaged and has no later entry.
   std::optional<ElectionPlan> roll_back() const {
     const Vote* best = nullptr;
     bool has_leader = false;
@@ -153,13 +153,14 @@ class Planner {
             std::ranges::any_of(votes, is_intact_leader));
   }
 
-  // Whether the voter may have changes to discard outside its tail, because it is damaged or may
-  // still have turns that a rollback has undone.
+  // Whether the voter may have invalid changes even in keys that it does not list as uncommitted:
+  // it is damaged, or may still have log entries that a rollback has undone.
   bool may_have_diverged(const Vote& vote) const {
     return vote.memory == Memory::damaged || rollback_.quarantines(vote.voter);
   }
 
-  // Whether the voter has a tail but has lost its receipts (receipts.h), as after a restart.
+  // Whether the voter has uncommitted changes, but has lost the recorded replies (receipts.h) of
+  // the latest term, as after a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
            vote.receipts.forgotten_until() == UINT64_MAX;
@@ -170,8 +171,8 @@ class Planner {
     if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.hard_state.tail_term;
-    // In a group's first election, a tail comes from a predecessor (inheritance.h). Keep it if
-    // committed changes may be missing, because nothing could replace it.
+    // In a group's first election, uncommitted keys come from an older group (inheritance.h). Keep
+    // them if committed changes may be missing, because nothing could replace them.
     if (is_unverified_ && is_first()) return false;
     const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
     return vote.hard_state.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
@@ -200,9 +201,9 @@ class Planner {
     });
   }
 
-  // Whether the tail of `discarding` may be overwritten with the keys of `complete`. Overwriting
-  // also removes the keys' committed changes, so `complete` must have them all. It does if it has
-  // caught up in a later term than the tail's, or if it led that term and is intact.
+  // Whether it is safe to overwrite the uncommitted keys of `discarding` with the copies of
+  // `complete`, which must then have all committed changes of those keys. It does if it has caught
+  // up in a later term than `tail_term`, or if it led that term and has lost no data.
   bool can_replace(const Vote& complete, const Vote& discarding) const {
     const Ballot& term = discarding.hard_state.tail_term;
     return complete.hard_state.complete > term ||
@@ -210,7 +211,8 @@ class Planner {
             complete.memory == Memory::intact);
   }
 
-  // Whether the voter has no tail to discard, or one of `votes` is a safe source to overwrite it.
+  // Whether the voter has no uncommitted keys to discard, or one of `votes` has copies that can
+  // safely overwrite them (can_replace()).
   bool is_covered(const Vote& vote, const Votes& votes) const {
     if (!vote.has_tail || !must_discard(vote)) return true;
     if (runtime::mutant(Mutant::tail_never_adopted)) return true;
@@ -224,8 +226,8 @@ class Planner {
     }
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
-    // Some usable voter must have installed a term, unless this is the group's first election. Only
-    // such a voter has the data that the group took over from its predecessors (inheritance.h).
+    // Except in the group's first election, some voter whose changes are kept must have installed a
+    // term. Only such a voter has the data inherited from older groups (inheritance.h).
     const auto has_term = [](const Vote* vote) { return vote->hard_state.installed != Ballot(); };
     if (usable.empty() || (!is_first() && std::ranges::none_of(usable, has_term))) {
       return await_absent_voter("no replica that has all keys can be reached");
@@ -238,9 +240,9 @@ class Planner {
     return await_absent_voter("an absent replica may have the last committed changes");
   }
 
-  // Returns the receipts (receipts.h) of the previous term's turns that this election keeps. It
-  // takes the log that ends with the latest turn, and adds earlier turns from the other voters'
-  // logs. Returns nothing if some may be lost.
+  // Returns the recorded replies (receipts.h) of the previous term's writes that this election
+  // keeps, or nothing if some may be lost. It takes the ReceiptLog that reaches furthest, and
+  // prepends earlier entries from the other voters' logs.
   std::optional<ReceiptLog> receipts_among(Votes votes) const {
     std::erase_if(votes, [this](const Vote* vote) {
       return must_discard(*vote) && (vote->hard_state.torn || vote->receipts.term() >= latest_);

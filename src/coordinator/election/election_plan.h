@@ -28,19 +28,19 @@ struct ElectionPlan {
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
   std::vector<AdoptedTail> adopted;
-  // The other voters that make the majority. Only they are asked to install the proposed term.
+  // The other voters that make the majority. Only they are asked to install the term at first.
   std::vector<object::NodeId> installers;
-  // If the candidate's own tail is discarded, the candidate overwrites those keys with this
-  // voter's.
+  // Set if the candidate must discard its own uncommitted changes. It then overwrites those keys
+  // with this voter's copies.
   std::optional<object::NodeId> discards_from;
   bool is_discard_final = false;  // No other voter has the discarded changes.
   bool fetches_all = true;        // The candidate pulls all slots from the sources.
   // A majority has lost its data, so committed changes may be missing.
   bool is_unverified = false;
-  // The receipts of exactly those turns of the last term that are kept, if the voters know them.
+  // The recorded replies of exactly those writes of the last term that are kept, if all are known.
   std::optional<ReceiptLog> receipts;
-  // The receipts that the previous leader took over from the term before its own. They are known
-  // only if that leader votes, and has sent no turn in its term.
+  // The recorded replies that the previous leader took over from the term before its own. They are
+  // known only if that leader votes, and has sent no log entry in its term.
   std::optional<ReceiptLog> inherited_receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
 
@@ -62,8 +62,8 @@ struct Electorate {
   bool has_waited = false;  // The delay before a rollback has passed.
 };
 
-// Fails if the election needs further votes, and the error says why. REQUIRES: all votes are
-// granted, and the first is the candidate's own.
+// Decides from the votes which uncommitted changes the new leader keeps, and from whom it fetches.
+// Fails if more votes are needed. REQUIRES: all are granted, and the first is the candidate's own.
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
                                             const Electorate& electorate);
 

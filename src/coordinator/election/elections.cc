@@ -135,8 +135,8 @@ bool Elections::follows(const NodeId& node, uint16_t slot) const {
          group->hard_state().promised.node == node;
 }
 
-// If a prepared transaction has locked the key, this replica's copy counts only if the reader is
-// its leader, because another reader may not know of that transaction.
+// If a prepared transaction has locked the key, this replica's copy counts only if `reader` leads
+// the term that is installed here, because another node may not know of that transaction.
 bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
   if (may_lack_changes(key) || !admits(reader, key.slot)) return false;
   const uint64_t seed = parts_.repair.store.shape().hash_seed;
@@ -207,9 +207,9 @@ bool Elections::admits(const NodeId& from, uint16_t slot) const {
   return group == nullptr || group->recovery().admits(from, slot);
 }
 
-// Records which turn has last changed the slot, so that a rollback can find the slots that it must
-// undo (divergence.h). A repair, or a turn of another term than the installed one, has no usable
-// turn number. It marks the slot as repaired instead.
+// Records which turn (log entry) has last changed the slot, so that a rollback can find the slots
+// that it must undo (divergence.h). A change from anti-entropy, read repair or a term other than
+// the installed one has no usable turn number, so the slot is marked as repaired instead.
 void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
   const bool is_of_only_group =
       is_turn && applying_.size() == 1 && applying_[0]->parts().slots().contains(slot);
@@ -355,8 +355,8 @@ uint64_t Elections::resolutions() const {
 
 // ---- turns
 
-// A committed distributed transaction is applied as a repair whose sender is this node. Such a
-// repair is never refused.
+// A committed distributed transaction arrives here with `is_repair` set and with this node as
+// `from`. Such a change is never refused.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
   const Group* const group = parts_.view == nullptr ? nullptr : group_of(change.slot);
   if (group == nullptr) return true;

@@ -41,11 +41,12 @@ class Elections final : public Terms {
   bool lacks_term(uint16_t slot) const {
     return has_strict_writes() && served_log(slot) == nullptr;
   }
-  // Returns Group::may_order_writes() for the slot's group.
+  // Whether this node is allowed to coordinate writes of the slot: Group::may_order_writes() holds,
+  // and no other node may hold its lease. Without elections, the slot's group must have no tail.
   bool may_order_writes(uint16_t slot) const;
   // Whether this replica's last promise in the slot's group was given to the node.
   bool follows(const object::NodeId& node, uint16_t slot) const;
-  // Whether this replica's copy of the key may count in a quorum read by `reader`.
+  // Whether this replica's copy of the key is allowed to count in a quorum read by `reader`.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
   // Whether this replica has caught up with a term in each of its current groups.
   bool has_handed_over() const;
@@ -54,14 +55,14 @@ class Elections final : public Terms {
   bool is_complete_voter() const;
   void on_role_changed();
   void add_statistics(ElectionStats& stats) const;
-  // Returns the key's group if a write with W = `copies` could give the key both strict and loose
-  // uncommitted changes, so that the caller must check Group::obstacle_to(). Returns null
-  // otherwise, as for a key with a sloppy quorum, whose changes are all loose.
+  // Returns the key's group if a write with W = `copies` could leave the key with uncommitted
+  // changes both with and without a majority quorum. The caller must then check
+  // Group::obstacle_to(). Returns null if it could not, as for a key with a sloppy quorum.
   Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
     Group* const group = groups_.current(key.slot);
     if (group == nullptr) return nullptr;
-    // With W <= N/2 only transactions make strict changes. The leader needs no check then, because
-    // their locks keep other writes away.
+    // With W <= N/2 only transactions make changes that need a majority. The leader needs no check
+    // then, because the transactions' locks keep other writes away.
     const bool may_mix = has_strict_writes() ? group->may_have_loose_changes() ||
                                                    2 * copies <= parts_.view->quorum().replicas
                                              : group->served() == nullptr;
@@ -83,13 +84,14 @@ class Elections final : public Terms {
   // Whether this replica may have lost writes in some group, and that group has a healthy majority
   // that can restore them.
   bool is_about_to_recover() const;
-  // Whether this replica may merge the node's copy of the slot (ReplicaRecovery::admits()).
+  // Whether this replica accepts repairs of the slot from the node (ReplicaRecovery::admits()).
   bool admits(const object::NodeId& from, uint16_t slot) const;
   // Notes that the node has changed the slot, by a turn or else by anti-entropy or read repair.
   void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
   // This replica has dropped a damaged slot, to fetch it again from the others.
   void note_dropped(uint16_t slot);
-  // This node has started from an older copy of its directory, so all its slots are damaged.
+  // Notes that this node has started from an older copy of its directory. It marks all slots as
+  // damaged if elections can discard writes, and otherwise does nothing.
   void note_restore();
 
   // ---- Terms
@@ -126,12 +128,12 @@ class Elections final : public Terms {
                            !parts_.view->conflict_policies().sloppy(key);
     return is_strict ? Durability::strict : Durability::loose;
   }
-  // Whether the node has all that was committed in the slot before this node's term.
+  // Whether this node leads the slot, and `node` has all that was committed in earlier terms.
   bool is_complete_follower(const object::NodeId& node, uint16_t slot) const {
     return served_log(slot) != nullptr && groups_.current(slot)->followers().is_complete(node);
   }
-  // Whether a change that the node has sent outside a term may be merged now. It is either a repair
-  // (anti-entropy or read repair) or a loose change.
+  // Whether to merge a change that is not part of a leader's log entry. It comes from anti-entropy
+  // or read repair (`is_repair`), or from a write that needs no majority.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
   // Notes a change that this node has made in the current turn, before the turn is sent.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
@@ -140,8 +142,8 @@ class Elections final : public Terms {
   OpenedTurns open(uint64_t turn);
   // Call it when turns have reached their quorum or timed out, before their replies are released.
   void on_turns_resolved();
-  // Accepts the turn of another node in all its groups or in none. REQUIRES: an accepted turn is
-  // applied at once.
+  // Accepts another node's turn (log entry) in all groups that the headers name, or in none.
+  // REQUIRES: if the turn is accepted, the caller applies its changes at once.
   Voter::Acceptance accept(std::span<const TurnHeader> headers);
 
   // ---- for ShardCluster
@@ -164,7 +166,7 @@ class Elections final : public Terms {
     Group* const group = groups_.owner(slot);
     return group == nullptr || group->tail().empty() ? nullptr : &group->tail();
   }
-  // Returns the group whose tail covers the slot, or else the slot's current group, or null.
+  // Returns the group that tracks the slot's uncommitted keys, or else its current group, or null.
   Group* group_of(uint16_t slot) const {
     Group* const owner = groups_.owner(slot);
     return owner != nullptr ? owner : groups_.current(slot);

@@ -78,8 +78,8 @@ void Followers::send(size_t index) {
     committed = request.committed;
   }
   if (follower.state == Installation::failed) {
-    // Send the records of two-phase commit. Once the term is established, leave out the uncommitted
-    // outcomes, because the follower gets those with their turns.
+    // Send the records of two-phase commit. Once a majority has installed the term, leave out the
+    // uncommitted outcomes, because the follower gets those with their log entries.
     request.records = parts_.shard.store().intents().encoded([&](const storage::RecordId& id) {
       return parts_.slots().contains(id.slot) &&
              (!committed || !parts_.tail.keys().outcomes.contains(id));
@@ -119,7 +119,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     }
     parts_.host().on_installed(follower.id);
   }
-  // The timer only wakes the event loop, which calls update() at the end of each turn.
+  // The timer only wakes the event loop, which calls update() at the end of each pass.
   if (!is_installed) retry_ = parts_.loop().start_timer(delay_us, 0, [] {});
   on_change_();
 }

@@ -27,13 +27,14 @@ class Followers : public std::enable_shared_from_this<Followers> {
 
   // Whether a majority has installed the term.
   bool has_majority() const;
-  // Whether a majority can still install the term, counting the healthy installers.
+  // Whether a majority can still install the term. It counts this node, the voters that have
+  // installed it, and the healthy ones among the constructor's `installers`.
   bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.
   bool is_superseded() const { return is_superseded_; }
   bool is_complete(const object::NodeId& voter) const;
   void establish() { stage_ = InstallRequest::Stage::established; }
-  // Sends the voter another InstallRequest, because it has refused a turn or has reconnected.
+  // Makes update() send the voter another InstallRequest, to check that it still follows this term.
   void doubt(const object::NodeId& voter);
   void update();
 

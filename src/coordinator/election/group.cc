@@ -19,11 +19,11 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
-// A term ends if a turn with only loose changes has not committed after this long.
+// A term ends if a log entry whose writes need no majority has not committed after this long.
 constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
 constexpr uint64_t kComplainAfterUs = 3'000'000;
-// The erasure of a transaction record is replicated with the next turn. If no turn follows within
-// this time, the leader sends an empty one.
+// The erasure of a transaction record is replicated with the next log entry. If none follows within
+// this time, the leader sends an entry just for the erasure.
 constexpr uint64_t kErasureDelayUs = 5'000;
 constexpr uint64_t kBarrierTimeoutUs = 3'000'000, kClosureSpreadUs = 1'000'000;
 constexpr size_t kLooseKeysMax = 1'000'000;
@@ -91,8 +91,8 @@ bool Group::may_order_writes() const {
          parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kAllVotesTimeoutUs;
 }
 
-// The empty turn is started from a posted task, because the current turn may have been sent
-// already.
+// The empty log entry that confirms the term is started from a posted task, because the entry of
+// the current pass of the event loop may have been sent already.
 void Group::doubt_term() {
   if (served() == nullptr) return;
   ++doubts_;
@@ -103,7 +103,7 @@ void Group::doubt_term() {
   });
 }
 
-// Stepping down does not freeze the tail, because the turns in flight may still commit.
+// Becomes a follower. It does not call Tail::freeze(), as log entries in flight may still commit.
 void Group::step_down(std::string_view reason) {
   const bool has_served = served() != nullptr;
   if (role_ > Role::candidate) {
@@ -133,15 +133,15 @@ void Group::retire() {
   tail_.freeze();
   storage::HardState next = hard_state();
   next.is_active = false;
-  // Mark the tail as torn, so that a late acknowledgement cannot commit it. A new group may take
-  // over a part of the tail, and discard it.
+  // Set `torn`, so that a late acknowledgement cannot commit the uncommitted keys (Tail::commit()).
+  // A new group may take over some of those keys, and discard their changes.
   next.torn = true;
   parts_.state.save(next);
 }
 
-// Records that `term` is the group's last term, which decides what its successors inherit. If this
-// replica has caught up with that term, its tail counts as committed and is emptied. The exception
-// is a replica that was in the middle of overwriting the tail's keys.
+// Records that `term` is the group's last term, which decides what the groups that replace it
+// inherit. This replica's uncommitted keys then count as committed if it has caught up with `term`,
+// is undamaged, and was not in the middle of overwriting those keys.
 void Group::close(const Ballot& term) {
   QUORATE_ASSERT(parts_.phase == Phase::closing);
   const bool was_replacing_keys = hard_state().torn && !tail_.empty();
@@ -224,9 +224,9 @@ Async<Status> Group::campaign() {
     if (victory) {
       installers = std::move(victory->installers);
       if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->previous_leader);
-      // Collect the receipts (receipts.h) of the earlier terms that this election decides. Those
-      // from this node's previous victory stay valid only if the election adopts the term that it
-      // won then.
+      // Collect the recorded replies (receipts.h) of the earlier terms that this election decides.
+      // Those left from this node's previous victory stay valid only if the new replies are of the
+      // term that it won then (`log_`).
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term())
         adopted_receipts_.clear();
@@ -335,7 +335,7 @@ Group::Obstacle Group::obstacle_to(const object::Key& key, Durability durability
   return !is_loose && loose_keys_.contains(key.hash) ? Obstacle::quorum_read : Obstacle::none;
 }
 
-// `done` is always posted, so that a write cannot overtake earlier ones that were just released.
+// `done` runs in a posted task, so that this write cannot overtake writes that just ceased to wait.
 void Group::await_commit(const object::Key& key, Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
   mixed_.add_waiter(key.hash);
@@ -365,8 +365,8 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
     return;
   }
   if (durability == Durability::loose && !parts_.view().has_strict_writes()) {
-    // With W <= N/2 the tail tracks only the keys of transactions. If this key is one of them, keep
-    // an election from discarding this change along with the transaction's.
+    // With W <= N/2 only the keys of transactions are tracked as uncommitted. If this key is one of
+    // them, keep an election from discarding this change along with the transaction's.
     tail_.protect(change);
   } else if (has_followers()) {
     if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
@@ -403,8 +403,8 @@ void Group::replicate_erasure(const storage::RecordId& id) {
   });
 }
 
-// Calls `done` when all turns so far have committed or failed. Nothing waits for a majority of a
-// turn with only loose changes, so after such a turn this adds an empty one that needs a majority.
+// Calls `done` when all turns (log entries) so far have committed or failed. If the last turn needs
+// no majority, nothing would wait for its commit, so this adds an empty turn that does.
 void Group::when_committed(Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
   const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.first_slot);
@@ -457,9 +457,9 @@ void Group::on_turns_resolved() {
 
 // ---- other replicas
 
-// Asks the voter whether it still follows this term, and sends an empty turn. A voter that has
-// restarted needs that turn, because elections can use its receipts (receipts.h) only once it has
-// accepted one.
+// Asks the voter whether it still follows this term. If the term has log entries and elections can
+// discard writes, it also sends an empty entry: elections can use a restarted voter's recorded
+// replies (receipts.h) only once that voter has accepted an entry.
 void Group::confirm_term_with(const NodeId& node) {
   if (followers_ == nullptr || !std::ranges::binary_search(parts_.voters(), node)) return;
   followers_->doubt(node);
@@ -486,8 +486,8 @@ void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone don
               });
 }
 
-// A damaged slot is withheld, because it may have uncommitted changes that the tail no longer
-// lists.
+// A damaged slot may have uncommitted changes that the Tail no longer lists. So only the candidate
+// that has this replica's promise, and has sent it a ShareRequest, is allowed to fetch the slot.
 bool Group::shares_with(const NodeId& node, uint16_t slot) const {
   return parts_.shard.history().memory_of(slot) != storage::Memory::damaged ||
          (voter_.is_source() && hard_state().promised.node == node);
@@ -510,8 +510,8 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<b
     return respond(true);
   }
   if (request.sources == std::vector{with}) {
-    // The candidate only wants this replica to pull its loose changes (TailRepair::run()). It may
-    // not fetch the tail's keys yet.
+    // The candidate only wants this replica to pull the candidate's writes that needed no majority
+    // (TailRepair::run()). It is not yet allowed to fetch this replica's uncommitted keys.
     tail_.allow_repairs(request.sources);
   } else if (tail_.is_frozen()) {
     tail_.share_with(with);

@@ -54,9 +54,11 @@ class Group {
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // REQUIRES: the parts have the new view.
+  // Moves the group to `phase`, and steps down if the phase has changed or the view names another
+  // leader. REQUIRES: ShardElectionParts::view is already the new view.
   void follow_view(Phase phase);
-  // Call it after the turn's changes were sent. It may be skipped while has_work() is false.
+  // Starts a campaign if the view names this node, and sends due InstallRequests and receipts. Call
+  // it after each event loop pass has sent its changes, unless has_work() is false.
   void end_turn();
   void tick();
   bool has_work() const;
@@ -64,7 +66,7 @@ class Group {
   void retire();
   // Closes the group if the request says so, and returns what this replica knows about the closure.
   Vote exchange_closure(const ClosureRequest& request);
-  // REQUIRES: the group's slots have just been marked as damaged.
+  // Steps down and cancels any catch-up. REQUIRES: the slots have just been marked as damaged.
   void note_damage();
 
   const ElectionParts& parts() const { return parts_; }
@@ -76,7 +78,8 @@ class Group {
   ReplicaRecovery& recovery() { return recovery_; }
   Receipts& receipts() { return receipts_; }
   bool is_current() const { return parts_.is_current(); }
-  // Returns the term's log if this node is the established leader, and null otherwise.
+  // Returns the term's log if this node is the leader, a majority has installed its term, and no
+  // ring change has replaced the group. Returns null otherwise.
   const TermLog* served() const {
     return role_ == Role::established && is_current() ? log_.get() : nullptr;
   }
@@ -84,29 +87,29 @@ class Group {
     if (served() == nullptr) return std::nullopt;
     return TermId{parts_.id(), log_->term().round};
   }
-  // REQUIRES: served().
+  // The leader's record of the other voters. REQUIRES: served() is not null.
   const Followers& followers() const { return *followers_; }
   GroupLease& lease() { return lease_; }
   const GroupLease& lease() const { return lease_; }
-  // Whether this node may order writes, assuming that its view names it as the leader. It may once
-  // it is elected. It also may if no majority is healthy or the election takes long, but then only
-  // loose writes, which need no majority.
+  // Whether this node is allowed to coordinate writes, assuming that its view names it as the
+  // leader. It is once it is elected, except during doubt_term(). It also is if no majority is
+  // healthy or the election takes long, but then only writes that need no majority can run.
   bool may_order_writes() const;
   // Suspends writes until an empty turn has committed, which proves that this node still leads.
   void doubt_term();
   void add_statistics(ElectionStats& stats) const;
 
   // ---- writes of both kinds
-  // What a write must wait for. A key must never have both a strict and a loose change that have
-  // not reached a majority (mixed_writes.h).
+  // What a write must wait for. Among its changes that have not reached a majority, a key must
+  // never have both one that needs a majority and one that does not (mixed_writes.h).
   enum class Obstacle : uint8_t {
     none,
     commit,       // the commit of this term's turns
     quorum_read,  // a read repair of the changes that this node made while it was not the leader
     election,
   };
-  // `has_waited` says that the write has been through await_commit() already, so that it need not
-  // queue behind the other waiting writes of its key.
+  // Returns what a write of the key must wait for. With `has_waited`, the write has been through
+  // await_commit() already, and need not queue behind the key's other waiting writes.
   Obstacle obstacle_to(const object::Key& key, Durability durability, bool has_waited);
   bool may_have_loose_changes() const { return mixed_.is_tracking() || !loose_keys_.empty(); }
   // Queues a write until the turns so far have committed or failed. REQUIRES: served().
@@ -121,7 +124,8 @@ class Group {
   void confirm(size_t record_bytes = 0);
   void replicate_erasure(const storage::RecordId& id);
   void when_committed(Terms::Committed done);
-  // REQUIRES: the group is among GroupTable::unopened().
+  // Adds the turn with the unsent changes to the term's log, and returns the header to send with
+  // it. REQUIRES: the group is among GroupTable::unopened().
   OpenedTurn open(uint64_t turn);
   void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
   // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
@@ -132,10 +136,11 @@ class Group {
   // ---- other replicas
   void confirm_term_with(const object::NodeId& node);
   void share(const object::NodeId& with, ShareRequest request, cluster::Responder<bool> respond);
-  // Whether the node may fetch the slot's keys. If the slot is damaged here, only the candidate
-  // that has this replica's promise may.
+  // Whether the node is allowed to fetch the slot's keys. If the slot is damaged here, only the
+  // candidate that has this replica's promise is, after its ShareRequest.
   bool shares_with(const object::NodeId& node, uint16_t slot) const;
-  // Commits an empty turn, if this node serves the term.
+  // Commits an empty log entry, and passes its number to `done`. `done` gets nothing if this node
+  // does not lead `term`, or if the entry does not commit.
   void commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
 
  private:

@@ -69,8 +69,8 @@ void GroupTable::follow_view(const ClusterView* before) {
   forget_needless_losses();
 }
 
-// Clears the record that a slot may have lost writes (storage::Memory) if no election will restore
-// them. That is so if this replica no longer holds the slot, or if writes need no majority.
+// Clears the mark that a slot may have lost writes (storage::Memory) if no election will restore
+// them: this replica no longer holds the slot, or may_discard_writes() is false.
 void GroupTable::forget_needless_losses() {
   const ClusterView& view = *parts_.view;
   object::SlotSet needless;
@@ -133,9 +133,10 @@ void GroupTable::tick() {
   if (!parts_.view->handing_over()) erase_foreign_records();
 }
 
-// Deletes the state of a group that a change of the ring has replaced, once its successors here are
-// active. A slot that has moved to other nodes is dropped if it has uncommitted changes here. That
-// is safe, because its new replicas have every committed change.
+// Deletes the state of a group that a ring change has replaced, once this replica has promised a
+// ballot in each of its groups that took over the slots. A slot that has moved away is dropped if
+// it has uncommitted changes here and all of them needed a majority. That is safe, because its new
+// replicas have every committed change.
 void GroupTable::sweep(Group& group) {
   const ClusterView& view = *parts_.view;
   if (!view.has_elections() && !view.alone()) return;

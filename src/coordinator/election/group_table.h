@@ -32,7 +32,8 @@ class GroupTable {
   GroupTable(const GroupTable&) = delete;
   GroupTable& operator=(const GroupTable&) = delete;
 
-  // REQUIRES: recovery has ended, and the parts have the new view. `before` may be null.
+  // Opens the new view's groups, and tells each group its Phase. `before` is the previous view, or
+  // null. REQUIRES: recovery has ended, and ShardElectionParts::view is already the new view.
   void follow_view(const cluster::ClusterView* before);
   // Calls Group::tick() on each live group, and deletes the state of old groups that is no longer
   // needed.
@@ -71,7 +72,8 @@ class GroupTable {
   void erase_records(const std::set<storage::RecordId>& ids);
   // Returns the highest ballot that this replica has promised in any group with some of the slots.
   Ballot promised_in(const object::SlotSet& slots) const;
-  // Makes the group the active one for its slots. REQUIRES: it is not active yet.
+  // Makes this group the only one that promises ballots for its slots. It takes over the highest
+  // ballot and the uncommitted keys of the older groups. REQUIRES: its `is_active` is still false.
   void activate(uint64_t id);
   // Notes in each group with one of these slots that this replica lacks committed changes.
   void note_incomplete(const object::SlotSet& slots) const;

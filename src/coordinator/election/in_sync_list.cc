@@ -8,9 +8,9 @@
 
 namespace quorate::coordinator {
 
-// The removal needs no fsync: recovery keeps a prefix of the journal, so a removal that survives
-// comes with all earlier turns. A shard that may have lost writes removes nobody, because the
-// member may have the only copy of those writes.
+// Takes the member off the list, unless this shard may have lost writes, of which the member may
+// have the only copy. It needs no fsync: recovery keeps a prefix of the journal, so a removal that
+// survives a crash comes with all earlier log entries.
 void InSyncList::remove(const object::NodeId& member) {
   storage::TurnHistory& history = scheduler_.store().elections().history();
   std::vector<object::NodeId> unlisted = history.unlisted();

@@ -18,8 +18,8 @@ using storage::Memory;
 
 constexpr uint64_t kClosureTimeoutUs = 1'000'000;
 
-// Sends the request to the voters. Returns only the response of the first final replica, or all
-// responses if none is final.
+// Sends the request to the voters. Returns only the first granted vote, which comes from a replica
+// with exactly the group's committed state, or all responses if none is granted.
 Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64_t group,
                                          ClosureRequest request, std::vector<NodeId> voters) {
   if (voters.empty()) co_return std::vector<Vote>();
@@ -70,8 +70,8 @@ Async<runtime::Result<Inheritance::Predecessors>> Inheritance::find() {
   co_return predecessors;
 }
 
-// Asks the predecessor's voters for a final replica. The request names the term that closed the
-// group, if it is known, because a replica can tell that it is final only by that term.
+// Looks for a voter of the old group that has exactly its committed state. The request names the
+// group's last term, if known, because a replica needs that term to tell whether it qualifies.
 Async<Status> Inheritance::find_source(Predecessor& predecessor) {
   std::vector<NodeId> voters = predecessor.voters;
   std::erase_if(voters, [this](const NodeId& voter) { return !parts_.responds(voter); });
@@ -147,7 +147,7 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
   if (source.front() == self) co_return Status();
   Status status = co_await repair_.pull(predecessor.slots, source);
   if (!status) co_return status;
-  // Check that the source is still final, because it may have dropped a damaged slot meanwhile.
+  // Check that the source still has all committed changes: it may have dropped a damaged slot.
   const ClosureRequest request{{}, predecessor.slots};
   const std::vector<Vote> votes =
       co_await ask_for_closure(parts_.shard, predecessor.group, request, source);
@@ -157,7 +157,7 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
   co_return Status();
 }
 
-// Voters that have lost power count as intact, because the new group has no turns to forget yet.
+// Voters that have lost power count as intact, because the new group has no log entries to lose.
 void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecessors) const {
   for (Vote& vote : votes) {
     if (vote.memory != Memory::damaged) vote.memory = Memory::intact;

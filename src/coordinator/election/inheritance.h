@@ -26,7 +26,7 @@ class Inheritance {
     uint64_t group = 0;
     object::SlotSet slots;  // those that this group takes over from it
     std::vector<object::NodeId> voters;
-    // The response of a final replica, or nothing if all final replicas have lost their data.
+    // The vote of a replica with exactly that group's committed state, or nothing if none is left.
     std::optional<Vote> source = {};
   };
   using Predecessors = std::vector<Predecessor>;
@@ -36,12 +36,13 @@ class Inheritance {
               Divergence& divergence)
       : parts_(parts), repair_(repair), recovery_(recovery), divergence_(divergence) {}
 
-  // Whether these votes are for the first term of a group that has predecessors.
+  // Whether these votes are for the first term of a group that a ring change has created.
   bool is_due(const std::vector<Vote>& votes) const;
-  // Finds a final replica of each predecessor. It fails if a predecessor has not held its last
-  // election yet, or if the only final replicas may be unreachable.
+  // For each old group that had these slots, finds a replica with exactly its committed state.
+  // Fails if a group's last election is still to come, or if such replicas may all be unreachable.
   runtime::Async<runtime::Result<Predecessors>> find();
-  // Fetches the predecessors' final state. REQUIRES: is_due() holds for a majority of promises.
+  // Discards this replica's uncommitted changes, and fetches the old groups' committed state.
+  // REQUIRES: is_due() holds for the votes of the real election, not only of the pre-vote.
   runtime::Async<runtime::Status> take(Predecessors predecessors);
   // Rewrites the votes, of which the first is this replica's, as if take() had run before them.
   void amend(std::vector<Vote>& votes, const Predecessors& predecessors) const;

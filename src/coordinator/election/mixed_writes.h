@@ -17,8 +17,8 @@ namespace quorate::coordinator {
 class MixedWrites {
  public:
   bool is_tracking() const { return is_tracking_; }
-  // Starts to track keys; call it before a loose write runs. `last_turn` is the last turn (Raft's
-  // log entry) that has changes so far.
+  // Makes is_tracking() true. Call it before each write that needs no majority. `last_turn` is the
+  // last turn (Raft's log entry) that has changes so far.
   void expect_loose_write(uint64_t last_turn) {
     if (!std::exchange(is_tracking_, true)) untracked_turn_ = last_turn;
     has_loose_write_ = true;
@@ -34,15 +34,17 @@ class MixedWrites {
            last->second.durability != durability;
   }
 
-  // Whether a write of the key is waiting. Later writes then queue behind it, because on a hot key
-  // they would otherwise starve it.
+  // Whether a write of the key is waiting for a commit. The caller then queues later writes behind
+  // that write, which would otherwise starve on a hot key.
   bool has_waiter(uint64_t key_hash) const { return waiters_.contains(key_hash); }
   void add_waiter(uint64_t key_hash) { ++waiters_[key_hash]; }
   void remove_waiter(uint64_t key_hash) {
     if (--waiters_.at(key_hash) == 0) waiters_.erase(key_hash);
   }
 
-  // Forgets committed changes, and stops tracking if no loose write has come since the last call.
+  // Forgets the changes of the turns up to `committed`. It also stops tracking keys if all of these
+  // hold: expect_loose_write() has not been called since the last call, no write is waiting, and no
+  // loose change (one that needs no majority) is still uncommitted.
   void forget_committed(uint64_t committed) {
     erase_if(last_changes_, [&](const auto& of) { return of.second.turn <= committed; });
     if (std::exchange(has_loose_write_, false) || !waiters_.empty()) return;

@@ -92,8 +92,8 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& leader,
     if (served && served->term != Ballot()) {
       sender.term = served->term;
       sender.position = served->committed;
-      // Trust the term again, since the leader still serves it. It may have refused a batch only
-      // because its view did not have the group yet.
+      // Use the term again despite distrust(), since the leader still leads it. The leader may have
+      // refused a batch only because its view did not have the group yet.
       if (sender.distrusted == served->term) sender.distrusted = {};
     }
     done();

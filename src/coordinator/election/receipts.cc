@@ -13,11 +13,11 @@ namespace quorate::coordinator {
 namespace {
 
 constexpr size_t kDecidedTermsMax = 4;
-// The receipts of reads are sent only with the next write, so they can pile up. Above this size,
-// those that the sender no longer needs are removed.
+// Recorded replies to reads are replicated only with the next write, so they can pile up. Above
+// this size, those that the forwarding node no longer needs are removed.
 constexpr size_t kPrunedBytesMin = size_t{64} << 10;
-// Once a sender's unsent receipts exceed this size, replies to its reads are not recorded. Pruning
-// alone sets no limit, because one open batch keeps all later receipts alive.
+// Once the unreplicated replies for one forwarding shard exceed this size, its reads are recorded
+// with an empty reply. prune() sets no limit, because one unanswered batch keeps all later replies.
 constexpr size_t kUnsentBytesMax = size_t{1} << 20;
 // A ReceiptRequest waits this long for an election or a commit. It then gets the response
 // `undecided`, and its sender repeats it.
@@ -189,8 +189,8 @@ std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pendi
     const uint64_t turn = log_.find(request.sender, request.number, response.replies);
     if (turn > committed || turn >= undelivered) return std::nullopt;
   }
-  // Unsent receipts are of requests that changed nothing. These may have read uncommitted changes,
-  // so their replies wait until all turns have committed.
+  // Recorded replies that are not replicated yet belong to requests that changed nothing. Those may
+  // have read uncommitted changes, so the response waits until all log entries have committed.
   const std::string_view unsent = sender_of(request.sender, term.round).records;
   if (ReceiptRecord::collect(unsent, request.number, response.replies) &&
       served->last() > committed) {

@@ -73,9 +73,9 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
   parts_.shard.history().advance(parts_.id(), turn);
 }
 
-// Notes a change from anti-entropy or read repair. It may come from a turn that has not arrived
-// here, so a follower no longer counts as having exactly a prefix of the turns (is_whole). The
-// leader still does: no replica has a turn that it lacks, and after a power loss it admits no
+// Notes a change from anti-entropy or read repair. It may come from a log entry that has not
+// arrived here, so a follower clears is_whole (it has exactly a prefix of the log). The leader
+// keeps the flag: no replica has an entry that it lacks, and after a power loss it accepts no
 // repair in its old term.
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
@@ -122,9 +122,9 @@ void ReplicaRecovery::resume() {
   catch_up_.start();
 }
 
-// Pulls all slots from the leader, and then has it commit an empty turn (a barrier). The pull also
-// restores turns that this replica acknowledged and then lost, because the leader sends a slot only
-// when its pending changes have committed.
+// Pulls all slots from the leader if must_pull(). If elections can discard writes and the group is
+// current, it then has the leader commit an empty log entry. The pull also restores entries that
+// this replica acknowledged and then lost, because the leader sends a slot only after its commit.
 Async<Status> ReplicaRecovery::catch_up(Ballot term) {
   QUORATE_ASSERT(parts_.hard_state().installed == term && parts_.hard_state().promised == term);
   if (must_pull()) {

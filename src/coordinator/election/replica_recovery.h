@@ -62,7 +62,8 @@ class ReplicaRecovery {
   // Accepts repairs again from the replicas that the leader's `rollback` no longer quarantines,
   // because they have dropped the changes that it undid.
   void lift_quarantines(const storage::Rollback& rollback);
-  // REQUIRES: the turn is of the installed term.
+  // Records that the turn (log entry) has arrived, and notes a gap if the turn before it,
+  // `previous`, has not. REQUIRES: the turn is of the installed term.
   void note_turn(uint64_t turn, uint64_t previous);
   void note_repair(uint16_t slot);
   // These slots were dropped, so the replica lacks committed changes.
@@ -73,7 +74,7 @@ class ReplicaRecovery {
   // ---- catching up
   // Begins to catch up with the leader of the installed term.
   void follow(const Ballot& term);
-  // Starts whatever step is missing. Call it from time to time, because a step may fail.
+  // Continues the catch-up that follow() began. Call it periodically, because an attempt may fail.
   void resume();
   void stop();
 

@@ -40,9 +40,9 @@ std::string tail_entries_if(std::string_view all, const auto& is_kept) {
   return kept;
 }
 
-// Filters one tail's `entries` (decoded in `keys`) before they are combined with the `other` tail.
-// It drops the entry of a key that is only loose here but strict there, because a loose entry would
-// keep an election from discarding the strict change (see Durability).
+// Returns one tail's `entries` (decoded in `keys`), to be combined with the `other` tail. It omits
+// a key that has only loose changes in `keys` but a strict one in `other` (see Durability), because
+// the loose entry would keep an election from discarding the strict change.
 std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
   return tail_entries_if(entries, [&](const TailEntry& entry) {
     const TailKeys::Name name = entry.key();
@@ -81,8 +81,8 @@ bool TailKeys::is_strict(const Name& name) const {
                                      : strict.contains(name) && !loose.contains(name);
 }
 
-// The result of decoding is ignored. It could fail only for a database that is no longer
-// configured, and a node with such data does not start.
+// Decodes the tail again if it has changed. Errors are ignored: decoding could fail only for a
+// database that is no longer configured, and a node with such data does not start.
 const TailKeys& Tail::keys() const {
   if (std::exchange(decoded_version_, state_.tail_version()) == state_.tail_version()) return keys_;
   keys_ = {};
@@ -246,8 +246,8 @@ void Tail::protect(const object::Change& change) {
     return;
   }
   if (!object::is_flush(change.kind)) return add(0, change, Durability::loose);
-  // For a flush, protect every key of the tail that it removes. Otherwise discarding the tail would
-  // fetch such a key again, and so undo the flush.
+  // A flush counts as a loose change (Durability) of each tail key that it deletes. Otherwise
+  // discarding the tail would replace the key with a fetched copy, and so undo the flush.
   const std::set<TailKeys::Name> strict = keys().strict;
   for (const auto& [db, name, slot] : strict) {
     if (db == change.db && slot == change.slot) protect({.slot = slot, .db = db, .key = name});

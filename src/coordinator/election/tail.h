@@ -44,7 +44,8 @@ struct TailKeys {
 
   // Adds encoded keys. Returns false if they are malformed, or not all of this shard.
   [[nodiscard]] bool add(std::string_view encoded, const storage::StoreShape& shape);
-  // Whether the key has only strict changes, so that discarding the tail would replace it.
+  // Whether discarding the tail would overwrite the key: it has a strict change and no loose one
+  // (Durability). If its slot has a strict flush, the whole slot must have no loose change.
   bool is_strict(const Name& name) const;
 
   std::set<Name> strict, loose;
@@ -56,7 +57,7 @@ struct TailKeys {
 
 class Tail {
  public:
-  // A callback that gets true if the keys may be sent, and false if they may still be discarded.
+  // Gets true if the keys can be sent, and false if an election could still discard their changes.
   using Shareable = std::move_only_function<void(bool)>;
 
   // The tail begins frozen. REQUIRES: the state outlives it.
@@ -70,24 +71,26 @@ class Tail {
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
   bool has_strict_change(const object::Key& key) const;
-  // Whether the key has a strict change that can no longer commit in its term.
+  // Whether has_strict_change() holds for the key, and the term in which it could commit has ended.
   bool is_stale(const object::Key& key) const;
   bool is_frozen() const { return !is_live_; }
-  // Counts how often keys have left a frozen tail.
+  // Counts the calls of resolve() and remove() that may have taken keys out of the tail.
   uint64_t resolutions() const { return resolutions_; }
 
   // ---- a live tail
-  // Makes the tail live in this term. REQUIRES: it is empty, or of that term and not torn.
+  // Unfreezes the tail, so that it tracks the uncommitted changes of `term`. REQUIRES: the tail is
+  // empty, or it already belongs to `term` and tear() has not marked it.
   void follow(const storage::Ballot& term);
   void add(uint64_t turn, const object::Change& change, Durability durability);
   void add(uint64_t turn, const storage::RecordId& outcome);
   void add(uint64_t turn, std::string_view keys);
-  // Removes the keys of the term's turns up to this one, which have committed.
+  // Removes the keys of the committed turns up to `turn`, and calls their waiters. It does nothing
+  // if the tail is of another term, is torn (tear()), or has had extend() since the last follow().
   void commit(const storage::Ballot& term, uint64_t turn);
   void freeze();
 
   // ---- a frozen tail
-  // Adds keys that are about to be copied.
+  // Marks the encoded keys as uncommitted here, before they are copied from another replica.
   void extend(std::string_view keys);
   // Marks the tail as torn, so that no election adopts it until resolve(). Call it before its keys
   // are changed one by one.
@@ -105,16 +108,18 @@ class Tail {
   void allow_repairs(std::vector<object::NodeId> from) { repaired_by_ = std::move(from); }
 
   // ---- changes and requests of other nodes
-  // Notes a loose change of a key in the tail. Discarding the tail then merges that key instead of
-  // replacing it, so that the change survives.
+  // If has_strict_change() holds for the key, records that the key also has this change, which
+  // needs no majority. Discarding the tail then merges the key instead of overwriting it.
   void protect(const object::Change& change);
-  // Whether a change from anti-entropy or read repair must be refused. It must if its key is in a
-  // frozen tail, because discarding the tail would lose the change. See allow_repairs().
+  // Whether to refuse a change from anti-entropy or read repair, which discarding the tail would
+  // lose. True if is_stale() holds for its key and allow_repairs() has not named `from`.
   bool refuses_repair(const object::Change& change, const object::NodeId& from) const;
-  // Calls `done`, perhaps at once, with whether the key may be sent to the node. It waits for the
-  // key's pending commit. A key without a name stands for all keys of its slot.
+  // Tells `done` whether the key is allowed to be sent to `to`. A key with has_strict_change()
+  // waits for the commit, or, if the tail is frozen, is sent only to the nodes of share_with(). A
+  // key without a name stands for all keys of its slot.
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
-  // Like when_shareable(), but for all keys of the tail, and for a receiver outside the cluster.
+  // Calls `done` with true once all changes now in the tail have committed, or with false if the
+  // tail is frozen before that. An empty tail gives true at once.
   void when_committed(Shareable done);
 
  private:

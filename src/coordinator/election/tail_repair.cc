@@ -26,8 +26,8 @@ constexpr uint64_t kRemovalDelayUsPerKey = 10;
 Async<Status> TailRepair::run(Task task) {
   QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.hard_state().promised == task.ballot);
   TailKeys own = parts_.tail.keys(), adopted;
-  // First let each source fetch this replica's loose changes of the adopted keys. Otherwise an
-  // interrupted copy would lose them, because the keys are then overwritten with the source's.
+  // First let each source fetch this replica's writes to the adopted slots that needed no majority.
+  // An interrupted copy would lose those writes, because the keys are then overwritten.
   for (const AdoptedTail& tail : task.adopted) {
     if (!adopted.add(tail.keys, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
     ShareRequest offer{task.ballot, adopted.slots, std::vector(1, parts_.view().self_id())};
@@ -58,9 +58,9 @@ Async<Status> TailRepair::run(Task task) {
   co_return co_await pull(slots, task.sources);
 }
 
-// Copies an adopted tail atomically, by staging it in memory and applying it in one journal batch.
-// If it cannot be staged, this marks the replica's own tail as torn, and the keys arrive when run()
-// pulls their slots.
+// Copies another replica's uncommitted keys atomically, by reading them into memory and applying
+// them in one journal batch. If that is impossible, it calls Tail::tear(), so that no election
+// adopts a partial copy, and the keys arrive when run() pulls their slots.
 Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   parts_.tail.extend({});
   const uint64_t tail_version = parts_.state.tail_version();
@@ -72,7 +72,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   bool may_stage = keys.add(tail.keys, parts_.shape()) && keys.flushed.empty();
   std::vector<repair::KeyName> names;
   for (const TailKeys::Name& name : keys.strict) {
-    // A key with a loose change cannot be staged, because anti-entropy may change it at any time.
+    // If the key has a write that needed no majority, anti-entropy may change it during the copy.
     may_stage = may_stage && !parts_.tail.keys().loose.contains(name);
     names.push_back(name);
   }
@@ -90,9 +90,9 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   co_return Status();
 }
 
-// Applies the staged keys, unless a loose change has altered the tail meanwhile. On a failure it
-// marks the tail as torn. The coroutine resumes in the same pass of the event loop, so that mark is
-// in the same journal batch as any keys that were applied.
+// Applies the keys that copy() has read, unless the tail has changed since `tail_version`. If they
+// are not all applied, it calls Tail::tear(). The coroutine resumes in the same pass of the event
+// loop, so that this mark is in the same journal batch as any keys that were applied.
 Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
                                      uint64_t tail_version) {
   using Applied = repair::ReplicaAccess::Applied;
@@ -165,8 +165,9 @@ Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
   co_return status;
 }
 
-// With `is_final`, each key leaves the tail soon after it is overwritten. Otherwise a retry would
-// overwrite it again, and could delete loose changes that came with the first copy.
+// Overwrites the keys with the source's copies, except those with writes that needed no majority.
+// With `is_final`, each key leaves the tail soon afterwards, because a retry would overwrite it
+// again, and could delete such writes that came with the first copy.
 Async<Status> TailRepair::replace_keys(std::vector<repair::KeyName> keys, NodeId source,
                                        bool is_final) {
   const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;

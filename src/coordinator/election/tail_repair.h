@@ -29,7 +29,7 @@ class TailRepair {
     Ballot ballot;
     std::vector<AdoptedTail> adopted;
     std::vector<object::NodeId> sources;  // Together they have all changes. They are sorted.
-    // If this replica's own tail is discarded, its keys are overwritten with this node's.
+    // Set if this replica must discard its uncommitted changes: the node whose copies replace them.
     std::optional<object::NodeId> discards_from;
     bool offers_own_changes = false;
     bool is_established = false;  // No election can adopt what this task discards.
@@ -38,10 +38,12 @@ class TailRepair {
   // REQUIRES: both outlive it.
   TailRepair(const ElectionParts& parts, Receipts& receipts) : parts_(parts), receipts_(receipts) {}
 
-  // REQUIRES: the tail is frozen, and no other run() is under way.
+  // Copies the uncommitted keys in `task.adopted`, discards this replica's own if the task says so,
+  // and pulls the affected slots. REQUIRES: Tail::is_frozen(), and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
-  // Replaces these keys of the tail by the source's, and drops the flushed slots. `is_final` says
-  // that no election can adopt the discarded changes any more.
+  // Discards the uncommitted changes in `own`: it overwrites the keys with the source's copies, and
+  // drops slots with an uncommitted flush. Keys and slots with a write that needed no majority are
+  // spared. `is_final` says that no election can adopt the discarded changes any more.
   runtime::Async<runtime::Status> replace(TailKeys own, object::NodeId source, bool is_final);
   runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources);
   // Removes the keys that replace() has overwritten with `is_final` from the tail. Call it after

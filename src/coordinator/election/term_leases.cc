@@ -107,8 +107,8 @@ void TermLeases::note_grant(Group& group, const object::NodeId& voter,
   update(group);
 }
 
-// Computes when the lease ends, from the oldest grant that it needs. With the newest grant first,
-// this node's own is at index 0, so that grant is at index `needed`.
+// Computes when the lease ends, from the oldest grant that it needs. Sorted newest first, this
+// node's own grant is at index 0, and those of the `needed` other voters follow.
 void TermLeases::update(Group& group) const {
   GroupLease& lease = group.lease();
   boost::container::small_vector<uint64_t, 8> grants(lease.requested_us.begin(),

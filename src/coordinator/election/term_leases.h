@@ -47,7 +47,8 @@ class TermLeases {
   explicit TermLeases(const ShardElectionParts& parts);
 
   // ---- at the leader
-  // REQUIRES: the groups have the new view.
+  // Recomputes when each lease ends, and schedules a renewal. REQUIRES: GroupTable::follow_view()
+  // has run for the new view.
   void follow_view();
   // Makes end_turn() renew the leases of this node's terms, and release those of ended terms.
   void renew_soon() { is_due_ = true; }
@@ -61,7 +62,8 @@ class TermLeases {
   static bool holds(const Group& group, uint64_t now_us);
 
   // ---- at a voter
-  // Grants a lease to the node if this replica follows it, and returns whether it has.
+  // Grants a lease, and returns true, if the node has this replica's promise and the view names it
+  // as the leader. It refuses in a replaced group, or if this replica may have forgotten promises.
   bool grant(Group& group, const object::NodeId& to) const;
 
  private:

@@ -39,12 +39,13 @@ class TermLog {
   // The term's last turn, or 0 if it has none yet.
   uint64_t last() const { return last_; }
   bool has_uncommitted() const { return committed_ < last_; }
-  // Whether the last turn is uncommitted, and has only loose changes, which need no majority.
+  // Whether the last turn (log entry) is uncommitted, and has only writes that need no majority.
   bool has_uncommitted_loose_turn() const {
     return has_uncommitted() && (strict_.empty() || strict_.back() != last_);
   }
 
-  // Returns the header of the turn's messages, without the keys.
+  // Appends the turn (log entry), counts the leader's own acknowledgement, and returns the header
+  // to send with it. The caller fills in `keys`.
   TurnHeader open(uint64_t turn, bool is_strict, uint64_t now_us) {
     uncommitted_.emplace_back(turn, now_us);
     if (is_strict) strict_.push_back(turn);

@@ -149,8 +149,8 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 void Voter::accept(const TurnHeader& header) {
   QUORATE_ASSERT(recovery_.accepts_turns());
   if (hard_state().is_active && header.ballot == hard_state().promised && header.turn > position_) {
-    // With W <= N/2, a turn without keys is not added to the tail. Change feeds wait for the tail
-    // to commit, so such a turn would block them while the cluster has no majority.
+    // With W <= N/2, a log entry without keys is not tracked as uncommitted. Change feeds wait for
+    // all tracked entries, so it would block them while the cluster has no majority.
     const bool has_keys =
         header.keys && (!header.keys->empty() || parts_.view().has_strict_writes());
     if (has_keys) parts_.tail.add(header.turn, *header.keys);
@@ -161,9 +161,9 @@ void Voter::accept(const TurnHeader& header) {
   receipts_.accept(header);
 }
 
-// Decides about a loose change, one that needs no majority. It is refused during an election, and
-// if its key has an uncommitted change that needs a majority. In both cases a new leader may
-// overwrite the key without having fetched the loose change, which would then be lost.
+// Whether to accept a change that needs no majority. It is refused if its key has an uncommitted
+// change that needs one, or while this replica awaits the term of a healthy candidate other than
+// itself and `from`. A new leader could then overwrite the key without having fetched the change.
 bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
   const Ballot& ballot = hard_state().promised;
   const bool is_electing = ballot != hard_state().installed && ballot.node != from &&
@@ -186,8 +186,8 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
-  // Once the term is established, the tail that it has adopted is committed. The ordinary catch-up
-  // brings those keys, so they are not copied here.
+  // Once a majority has installed the term, the keys in `request.tail` are committed. The ordinary
+  // catch-up brings those keys, so they are not copied here.
   if (committed_) request.tail.clear();
   if (hard_state().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     waiting_.push_back(reply);
@@ -209,9 +209,9 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
           request.rollback.ballot != parts_.history().rollback.ballot);
 }
 
-// Installs the term. If it is only proposed, the voter first catches up with the leader, so that a
-// majority has every committed change. Even if the leader then loses its disk, some replica can
-// still overwrite the tail of a voter that missed the election.
+// Installs the term. If no majority has installed it yet, the voter first catches up with the
+// leader, so that a majority has every committed change. Even if the leader then loses its disk,
+// some replica can still overwrite the uncommitted keys of a voter that missed the election.
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term;
   const bool catches_up = !committed_ && hard_state().installed != ballot;
@@ -257,15 +257,15 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
     status = co_await catch_up(ballot.node);
   }
   if (!status) co_return status;
-  // Empty the tail if the term is established, or will be by this installation because this replica
-  // and the leader are a majority. Otherwise the keys stay in the tail, because a rival candidate
-  // may still adopt the discarded changes.
+  // Treat the keys as committed if a majority has installed the term, or if this replica and the
+  // leader are a majority. If neither holds, they stay marked as uncommitted, because a rival
+  // candidate may still adopt the discarded changes.
   const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
   parts_.tail.resolve(ballot, is_committed ? std::string() : parts_.tail.encoded());
   co_return status;
 }
 
-// Pulls all slots from the new leader. The wait ends early if other voters establish the term.
+// Pulls all slots from the new leader. It returns early if a majority installs the term meanwhile.
 Async<Status> Voter::catch_up(object::NodeId leader) {
   runtime::Future<Status> pulled(parts_.loop());
   end_catch_up_ = pulled.setter();

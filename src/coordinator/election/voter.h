@@ -49,18 +49,19 @@ class Voter {
   void install(const object::NodeId& from, InstallRequest request,
                cluster::Responder<Installation> reply);
   Acceptance check(const TurnHeader& header);
-  // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
+  // Records the turn (log entry): its number, its uncommitted keys and its recorded replies.
+  // REQUIRES: check() has just accepted it, and the caller applies its changes at once.
   void accept(const TurnHeader& header);
   bool accepts_loose_change(const object::Change& change, const object::NodeId& from) const;
-  // Notes that the candidate which has this replica's promise fetches its keys. That candidate has
-  // adopted the tail, so installing its term must not discard it.
+  // Notes that the candidate with this replica's promise fetches keys from here. That candidate has
+  // adopted this replica's uncommitted changes, so installing its term must not discard them.
   void note_source() { is_source_ = true; }
   bool is_source() const { return is_source_; }
   // Cancels the installation of a term and the catch-up that follows it.
   void stop();
-  // A damaged replica may have forgotten its promises. It neither votes nor installs a term until
-  // it has asked all other voters for their promised ballots, and has promised the highest. No
-  // higher ballot can have won an election.
+  // Whether this replica is damaged, and relearn_promises() has not succeeded yet. Until then it
+  // neither votes nor installs a term. relearn_promises() asks all other voters for their promised
+  // ballots and promises the highest, because no higher ballot can have won an election.
   bool may_have_forgotten_promises() const;
   void relearn_promises();
   // The replica has turned out to be damaged while it runs.

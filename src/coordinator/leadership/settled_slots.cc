@@ -51,7 +51,7 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   if (before != nullptr) own.add(before->self_led_slots());
   own.for_each_of_shard(shard_, shards_, [&](uint16_t slot) {
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
-    if (!kept(slot)) since_us_[slot] = 0;  // Commands wait afresh for the new leader.
+    if (!kept(slot)) since_us_[slot] = 0;  // Restarts the time that commands may wait (kWaitUs).
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
   });
   // Wake the commands that wait for slots which now have another leader.
@@ -172,7 +172,7 @@ void SettledSlots::retry() {
 
 // ---- waiting commands
 
-// Whether this node leads the slot, and the slot became unsettled less than kWaitUs ago.
+// Whether this node leads the slot, and its catch-up became necessary less than kWaitUs ago.
 bool SettledSlots::is_fresh(uint16_t slot) const {
   return view_ != nullptr && view_->self_leads(slot) && now_us() < since_us_[slot] + kWaitUs;
 }

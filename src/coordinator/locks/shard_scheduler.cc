@@ -92,8 +92,8 @@ runtime::Status ShardScheduler::end_turn() {
   disk_waits_.write.begin(++turns_, journal.end_position() - journal.written_position());
   runtime::Status status = store_.end_turn();
   disk_waits_.write.end();
-  // Replicate the turn only if its journal write has succeeded. Otherwise a later turn sends its
-  // changes.
+  // Replicate the changes only if their journal write has succeeded. If not, a later call sends
+  // them.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
   if (!deferred_replies_.empty() || !journal_waiters_.empty() || awaited_sets_ != 0)
     release_waiters();

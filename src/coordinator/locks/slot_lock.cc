@@ -22,7 +22,7 @@ SlotLock::SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
     visit.slots.push_back(key.slot);
   }
   // A long transaction always registers on shard 0, even without a key there. A transaction that
-  // locks all slots begins on shard 0, so it waits for the long one before it blocks any shard.
+  // locks all slots begins on shard 0, so it waits there for long ones before it blocks any shard.
   if (stay == SlotLockTable::Stay::extended) visits_[0].shard = origin.shards()[0];
   std::erase_if(visits_, [](const Visit& visit) { return visit.shard == nullptr; });
   for (Visit& visit : visits_) {
@@ -100,7 +100,8 @@ void SlotLock::load_all(Visit& visit) {
   one_loaded();
 }
 
-// Takes the journal records back, and appends them again after the transaction's begin marker.
+// Makes the origin shard's journal records since `mark` part of the transaction, by removing them
+// and appending them again after the transaction's begin marker.
 void SlotLock::adopt_changes_since(uint64_t mark) {
   storage::ChangeLog& log = origin_.store().log();
   const size_t size = log.mark() - mark;
@@ -143,8 +144,8 @@ bool SlotLock::end(bool changed) {
     mark_done(origin_);
   }
   // A script that locked all slots may have changed keys on the origin shard that are not journaled
-  // yet. Release the other shards only once they are, because each then writes the transaction's
-  // end marker, which must not precede any of its changes.
+  // yet. Release the other shards only after that journal write, because each then writes the
+  // transaction's end marker, which must not precede any of the transaction's changes.
   if (all_slots_ && changed && transaction_id_ != 0 && visits_.size() > 1) {
     origin_.after_journal([self = shared_from_this()] { self->release_elsewhere(true); });
   } else {

@@ -76,7 +76,8 @@ void SlotLockTable::keep(const KeyIds& keys) {
   for (const uint64_t key : keys) ++key_locks_[key].times;
 }
 
-// The waiters for a key go to the front of their slot's queue, because they arrived first.
+// Releases the key locks. Their waiters go to the front of their slot's queue, because they arrived
+// before those that are in it.
 void SlotLockTable::unlock(const KeyIds& keys) {
   for (const uint64_t key : keys) {
     const auto at = key_locks_.find(key);

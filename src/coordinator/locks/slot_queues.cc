@@ -16,7 +16,7 @@ void SlotQueues::add(std::vector<object::Key> keys, ShardScheduler::Run run) {
   if (queue.size() == 1) run_queued(slot);
 }
 
-// Several tasks share one lock, so that their disk reads overlap.
+// Runs the slot's first tasks. Several share one lock, so that their disk reads overlap.
 void SlotQueues::run_queued(uint16_t slot) {
   constexpr size_t kKeysPerLock = 1024;
   std::vector<object::Key> keys;

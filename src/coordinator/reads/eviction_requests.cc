@@ -54,7 +54,8 @@ void EvictionRequests::set_view(std::shared_ptr<const cluster::ClusterView> view
 
 // ---- the replica
 
-// A node requests no evictions while it catches up, because the removals it lacks will free memory.
+// Whether this follower may ask the slot's leader to evict a key. Both must be healthy, and this
+// node must have caught up, because the removals that it still lacks will free memory.
 bool EvictionRequests::may_request(uint16_t slot) const {
   const cluster::ClusterView::Place place = view_->leader(slot);
   if (place == view_->self() || place == cluster::ClusterView::kNobody) return false;
@@ -108,8 +109,8 @@ void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) 
   });
 }
 
-// Completes the requests whose keys are gone here. The removal may be applied long after the
-// response, if it waits for memory or behind a change that loads a cold key.
+// Completes, in order, the requests whose keys are gone or rewritten here, or whose deadline has
+// passed. A removal can be applied long after the response, if it waits for memory or a disk read.
 void EvictionRequests::end_removed() {
   const uint64_t now_us = scheduler_.loop().clock().monotonic_us();
   for (; !evicted_.empty(); evicted_.pop_front()) {

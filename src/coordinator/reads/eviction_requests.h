@@ -23,20 +23,20 @@ namespace quorate::coordinator {
 
 class EvictionRequests final : private storage::EvictionRequester {
  public:
-  // REQUIRES: all outlive it.
+  // Serves eviction requests from now on. REQUIRES: the arguments outlive this object.
   EvictionRequests(cluster::PeerCalls& calls, ShardScheduler& scheduler, const CatchUp& catch_up);
   ~EvictionRequests() override;
   EvictionRequests(const EvictionRequests&) = delete;
   EvictionRequests& operator=(const EvictionRequests&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Sends the turn's requests, and completes those whose keys have been removed here.
+  // Sends the queued requests, and completes earlier ones whose keys have been removed here.
   void end_turn();
 
  private:
   struct Open {
     storage::EvictionRequest request;
-    object::Hlc written = 0;   // the timestamp of the local entry, or 0 if the key is cold
+    object::Hlc written = 0;   // the local entry's timestamp, or 0 if not in memory
     uint64_t deadline_us = 0;  // when the wait for its removal ends
   };
   using Batch = std::vector<Open>;

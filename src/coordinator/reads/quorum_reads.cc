@@ -19,7 +19,7 @@ using object::NodeId;
 // The result for one key. `later` means that it differs, but its state did not fit into the
 // response.
 enum class Compared : uint8_t { same = 0, differs = 1, later = 2 };
-// This bit of the result byte says that the responding replica is behind.
+// This bit of the result byte says that the responding replica has not caught up yet.
 constexpr uint8_t kBehind = 0x80;
 
 // Limits the restarts for a key that changes faster than its replicas can be compared.
@@ -45,7 +45,7 @@ struct QuorumReads::Check {
   uint64_t digest = 0;   // the local digest, which the replicas compare with theirs
   unsigned missing = 0;  // agreeing responses that are still needed
   unsigned open = 0;     // requests that may still bring such a response
-  unsigned extra = 0;    // how many of `missing` exceed the quorum, because a replica is behind
+  unsigned extra = 0;    // how many of `missing` exceed R, as a replica is still catching up
   boost::container::small_vector<ClusterView::Place, 4> candidates;
   size_t next = 0;  // the next candidate to send a request to
   std::shared_ptr<const ClusterView> view;
@@ -154,7 +154,8 @@ bool QuorumReads::next_is_healthy(const Check& check) const {
          view_->is_healthy(check.view->member(check.candidates[check.next]).id);
 }
 
-// Requires one more response, because this one is from a replica that has not caught up.
+// Requires one more response if a healthy replica can give it, because the one just received is
+// from a replica that has not caught up.
 void QuorumReads::require_extra_response(const CheckRef& check) {
   if (!check->waits()) return;
   if (next_is_healthy(*check)) {
@@ -341,8 +342,8 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
       });
 }
 
-// Returns the change that brings another replica's key up to date with the local one. If the key is
-// absent here, only the slot's flushes can show that it was removed.
+// Returns the change that brings another replica's key up to date with the local one. For a key
+// that is absent here it returns the slot's flushes (FLUSHDB), which may have removed the key.
 std::optional<object::Change> QuorumReads::state_of(const object::Key& key,
                                                     std::string& scratch) const {
   const storage::ShardStore& store = parts_.scheduler.store();
@@ -430,9 +431,9 @@ void QuorumReads::agreed(const CheckRef& check) {
 }
 
 // Ends the read once the quorum agrees. If the key has changed meanwhile, the read succeeds only if
-// W is at most 2 and the new value is safe to show. A local change is safe, because the reply waits
-// for its commit. Another node's change already has two copies, and is safe unless the holder of a
-// read lease may lack it.
+// W is at most 2 and the new value is safe to show; otherwise it restarts or fails. A local change
+// is safe, because the reply waits for its commit. Another node's change already has two copies,
+// and is safe unless the holder of a read lease may lack it.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
   if (digest_of(check->key) == check->digest) return finish(check, {});
   if (!two_copies_are_quorum()) {

@@ -91,7 +91,7 @@ object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet sl
   object::SlotSet shared;
   slots.for_each([&](uint16_t slot) {
     // Grant no lease on a slot with a prepared transaction, because the replica may have missed the
-    // intent that tells it which keys not to read.
+    // prepare record (intent), which tells it which keys not to read.
     if (parts_.store.elections().intents().has_intent_in(slot)) return;
     if (view_->holds(slot, place) && !parts_.store.damage().is_damaged(slot)) shared.add(slot);
   });
@@ -176,7 +176,8 @@ void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
 
 // ---- commits
 
-// A revoked holder is told of no further commit, because it may lack changes from other nodes.
+// Returns the lease id and the commit index to send with a log entry. For a revoked holder the
+// commit index no longer advances, because that holder may lack changes from other nodes.
 LeaseStamp ReadLeaseGrantor::stamp(const NodeId& holder, uint64_t turn) {
   Holder& to = holders_.at(holder);
   if (!to.revoked) to.notified = committed();

@@ -46,17 +46,17 @@ struct ReadLeaseHolder::Lease {
 
   uint64_t term = 0;  // 0: there is no lease
   uint64_t until_us = 0;
-  uint64_t committed = 0, last_pending = 0;  // turns of the leader
-  std::vector<uint64_t> pending;             // by key hash, the turn whose commit a read needs
-  uint64_t all_pending = 0;                  // the turn whose commit all reads need
-  bool was_read = false;                     // since the last end of a turn
+  uint64_t committed = 0, last_pending = 0;  // indexes in the leader's log
+  std::vector<uint64_t> pending;             // by key hash: the log entry that a read waits for
+  uint64_t all_pending = 0;                  // no key is read until this log entry has committed
+  bool was_read = false;                     // in this pass of the event loop
   object::SlotSet held;
 
   object::NodeId grantor{};
   object::SlotSet eligible;            // the slots that the grantor leads and this shard stores
   object::SlotSet requested;           // requested, and since then neither verified nor repaired
-  object::SlotSet differing;           // Their version vectors differed; the leader is told next.
-  std::optional<LeaseResponse> grant;  // kept until the turns before it have committed
+  object::SlotSet differing;           // version vector mismatches, for the next request
+  std::optional<LeaseResponse> grant;  // kept until its `sequence` has committed
   bool requesting = false;
   uint64_t drops = 0, merges = 0;
   uint64_t next_request_us = 0, wanted_until_us = 0;

@@ -28,7 +28,7 @@ struct GrantedSlot {
 
 struct LeaseResponse {
   uint64_t term = 0;      // identifies the lease; 0 refuses the request
-  uint64_t sequence = 0;  // The new slots may be read once this turn has committed.
+  uint64_t sequence = 0;  // The new slots become readable when this log entry commits.
   uint64_t committed = 0;
   object::Actor actor;
   std::vector<GrantedSlot> slots;
@@ -57,7 +57,7 @@ struct LeaseNotice {
   static constexpr auto kService = cluster::PeerService::read_lease_notice;
   using Response = wire::Nothing;
   enum class Kind : uint8_t {
-    commit = 0,  // All turns up to `sequence` have committed.
+    commit = 0,  // All log entries up to `sequence` have committed.
     revoke = 2,  // The holder must give up whichever lease it has.
   };
   Kind kind = Kind::commit;

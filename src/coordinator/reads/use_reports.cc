@@ -9,11 +9,11 @@
 namespace quorate::coordinator {
 namespace {
 
-// A used key is reported at least every 4 s under LRU, and otherwise every 64 s, for IDLETIME.
+// A used key is reported once per period: 2^2 s under LRU, or 2^6 s if only OBJECT IDLETIME cares.
 constexpr unsigned kLruPeriodBits = 2, kIdlePeriodBits = 6;
-// Under LRU, each key that was created during the last batch raises UseReports::kPromptKeys by this
-// much. A cache that creates many keys also evicts many, and needs recent access times. A report
-// costs about a fiftieth of a replicated write.
+// Under LRU, each key created since the last batch lets the next batch report this many more keys
+// without rate limit (UseReports::kPromptKeys). A cache that creates many keys also evicts many,
+// and needs recent access times. A report costs about a fiftieth of a replicated write.
 constexpr size_t kPromptKeysPerCreatedKey = 8;
 constexpr size_t kUseBatchBytesMax = size_t{4} << 20;
 constexpr size_t kUseRequestBytes = size_t{32} << 10;

@@ -17,8 +17,8 @@ using cluster::PeerCalls;
 constexpr uint64_t kTimeoutUs = 5'000'000;
 constexpr uint64_t kCacheTickUs = 100'000;
 constexpr unsigned kCacheTicksPerPass = SlotSweep::kEveryUs / kCacheTickUs;  // at most
-// A cache sweeps all its slots once in every (memory limit / 1024) changes. Half of the changes
-// leave a tombstone of about 64 bytes, so tombstones take 3 % of the limit.
+// With eviction, all slots are checked for tombstones once in every (memory limit / 1024) changes.
+// Half of the changes leave a tombstone of about 64 bytes, so tombstones take 3 % of the limit.
 constexpr uint64_t kCacheBytesPerChange = 1024;
 constexpr size_t kSweptSlotsPerTurn = 64;
 constexpr uint64_t kSweepTurnUs = 1000;
@@ -53,8 +53,8 @@ bool SlotSweep::all_healthy() const {
   });
 }
 
-// No slot is dropped while the ring changes, because a member may still need it from any node that
-// has it.
+// Whether all members are healthy, and none joins or leaves. No slot is dropped while the ring
+// changes, because a member may still need it from any node that has it.
 bool SlotSweep::may_drop_slots() const {
   return all_healthy() && !view_->is_moving() &&
          std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {

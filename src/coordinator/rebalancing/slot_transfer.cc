@@ -7,8 +7,8 @@ namespace quorate::coordinator {
 
 namespace {
 
-// The interval at which a move checks whether the elections have ended and the changes are
-// delivered. It is short, because both are quick, and reads have no leases until the move ends.
+// The interval at which rebalancing checks whether the elections have ended and the changes are
+// delivered. It is short, because both are quick, and there are no read leases during rebalancing.
 constexpr uint64_t kPollUs = 20'000;
 constexpr uint64_t kRoundPauseUs = 100'000;
 
@@ -36,8 +36,9 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_->is_moving()) begin_round();
 }
 
-// Whether this node must pull the slot. In the handover a replica that keeps the slot pulls too, so
-// that any majority of the new replicas has all writes.
+// Whether this node must pull the slot. At first that is so if it gains the slot. In the handover
+// (the last stage of rebalancing) every new replica pulls if the slot's replicas or quorums change,
+// so that any majority of the new replicas has all writes.
 bool SlotTransfer::lacks(uint16_t slot) const {
   const auto source = view_->source_list(slot), target = view_->target_list(slot);
   if (!std::ranges::contains(target, view_->self())) return false;
@@ -116,9 +117,9 @@ void SlotTransfer::start_slots() {
   if (all && round_began_us_) end_round();
 }
 
-// In the handover a failed pull is ignored if W was a majority, because the elections have already
-// brought every acknowledged write. Such failures are expected: a previous replica refuses the pull
-// while it has uncommitted changes that an election has discarded.
+// Records the result of a pull, and retries a failed one. In the handover to the new replicas a
+// failure is ignored if W was a majority, because the elections have brought every acknowledged
+// write. A previous replica refuses the pull while it has changes that an election has discarded.
 void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
   --pulls_in_flight_;
   const cluster::Quorum& before = view_->source_quorum();

@@ -11,7 +11,7 @@ namespace {
 using cluster::ClusterView;
 using object::NodeId;
 
-// A joining node gets its slots from SlotTransfer, and need not pull them twice.
+// Whether this node is joining. It then gets its slots from SlotTransfer, and needs no catch-up.
 bool joins(const ClusterView& view) {
   return view.self() != ClusterView::kNobody &&
          view.member(view.self()).status == cluster::MemberStatus::joining;

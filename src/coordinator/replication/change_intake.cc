@@ -34,8 +34,8 @@ class ChangeChunk {
   }
   bool full() const { return size_ == items_.size(); }
 
-  // REQUIRES: accepts(change), !full(), and the batch that the change points into stays valid until
-  // clear().
+  // Appends a change. REQUIRES: accepts(change), !full(), and the batch that the change points into
+  // stays valid until clear().
   void add(const object::Change& change, const object::Key& key) {
     QUORATE_ASSERT(!full());
     Item& item = items_[size_++];
@@ -121,10 +121,10 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     return *intake_.store().workers().memory_waiters;
   }
 
-  // Whether the batch must wait for free memory. With `maxmemory`, a shortage delays only batches
-  // with ChangeSender::repairs, which include a leader's turns. Without `maxmemory` it delays all,
-  // or the kernel might kill the process. Every batch waits while compression lags, because that is
-  // brief and avoids needless evictions.
+  // Whether the batch must wait for free memory. With `maxmemory`, a shortage delays only repairs
+  // and an elected leader's log entries (ChangeSender::repairs). Without `maxmemory` it delays all
+  // batches, or the kernel might kill the process. Every batch also waits behind earlier waiters,
+  // and while compression lags, because that is brief and avoids needless evictions.
   bool waits_for_memory() const {
     if (!memory_waiters().empty() || memory_waiters().is_compressor_behind()) return true;
     const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;
@@ -360,7 +360,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   Done done_;
   Finish finish_;
   std::vector<object::ActorId> handles_;  // only for apply_whole()
-  std::vector<uint64_t> retained_;        // the hashes of the keys that it keeps in memory
+  std::vector<uint64_t> retained_;        // hashes of the keys that the batch pins in memory
   std::optional<object::ChangeReader> reader_;
   runtime::Status status_;
   size_t missing_ = 0;
@@ -436,8 +436,8 @@ void ChangeIntake::flush_loaded(const runtime::Status& status) {
   store().pins().unpin(change.slot);
   flush->done(std::move(applied));
   flushes_.pop_front();
-  // The next flush starts in a new turn, so that the keys loaded for this one can leave memory
-  // first.
+  // The next flush starts in a later task of the event loop, so that the keys loaded for this flush
+  // can leave memory first.
   if (!flushes_.empty()) scheduler_.loop().post([this] { next_flush(); });
 }
 

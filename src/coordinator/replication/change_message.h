@@ -19,7 +19,7 @@ struct ChangeMessage {
   void fields(this auto& self, auto& io) {
     constexpr uint64_t kHasStamp = uint64_t{1} << 55;
     uint64_t flags = (self.is_copy ? 1 : 0) | (self.stamp.term != 0 ? kHasStamp : 0);
-    uint64_t zero = 0, one = 1;  // 0.14.0 expects these fields, and does not use them.
+    uint64_t zero = 0, one = 1;  // Release 0.14.0 expects these fields, and does not use them.
     std::string_view empty;
     io(zero, zero, flags);
     if constexpr (wire::Reads<decltype(io)>) self.is_copy = (flags & ~kHasStamp) != 0;

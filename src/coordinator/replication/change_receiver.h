@@ -16,7 +16,8 @@ namespace quorate::coordinator {
 
 class ChangeReceiver final : public repair::ReplicaAccess {
  public:
-  // REQUIRES: the replicator has its parts already, and outlives this object.
+  // Begins to serve replication requests. REQUIRES: `replicator.parts_` is initialized, and the
+  // replicator outlives this object.
   explicit ChangeReceiver(Replicator& replicator);
 
   void apply(const object::NodeId& from, std::string_view batch,

@@ -37,7 +37,7 @@ void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done)
   });
 }
 
-// Checks the waiters for the turns in [first, end), which have just gained a copy.
+// Completes the waits for the log entries in [first, end) that now have enough copies.
 void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
   std::vector<Done> reached_now;
   const auto last = waiters_.lower_bound(end);
@@ -54,7 +54,7 @@ void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
 
 // ---- WAIT
 
-// Replicas acknowledge turns in order, so one that has the last opened turn has all earlier ones.
+// Waits for copies of the last log entry only, because replicas acknowledge entries in order.
 void CopyWaits::count(const CountRequest& request, Counted done) {
   const uint64_t turn = replicator_.write_quorum().last_turn();
   Needs needs;

@@ -8,8 +8,8 @@
 namespace quorate::coordinator {
 namespace {
 
-// At this interval, a turn is sent to all replicas without delay, so that their round trips can be
-// measured.
+// At this interval, a log entry is sent to all replicas without delay, so that their round trips
+// can be measured.
 constexpr uint64_t kRoundTripProbeUs = 50'000;
 constexpr uint64_t kCopiesAwaitedUs = 100'000;
 
@@ -58,7 +58,8 @@ void QuorumPeers::select(Peer peer, uint64_t now_us) {
   timing.timed_since_us = now_us;
 }
 
-// A replica counts as slow as soon as its acknowledgement is late, so the next turn picks another.
+// Estimates the replica's round trip. An outstanding acknowledgement raises the estimate as soon as
+// it is late, so that the next log entry is sent first to another replica.
 uint64_t QuorumPeers::expected_us(Peer peer, uint64_t now_us) const {
   if (tracker_.is_down(peer)) return UINT64_MAX;
   const Timing& timing = peers_[peer];

@@ -21,7 +21,7 @@ class QuorumPeers {
   explicit QuorumPeers(const WriteQuorumTracker& tracker) : tracker_(tracker) {}
 
   void add_peer() { peers_.emplace_back(); }
-  // Chooses the replicas that get the turn which was just opened without delay.
+  // Chooses the replicas to which the newest log entry is sent at once, without batching.
   void choose(std::span<const ReplicaMap::Requirement> quorums, uint64_t now_us);
   bool is_chosen(Peer peer) const {
     return chooses_all_ || peers_[peer].chosen_turn == tracker_.last_turn();
@@ -35,7 +35,7 @@ class QuorumPeers {
     uint64_t round_trip_us = 0;  // a moving average
     uint64_t chosen_turn = 0;
     uint64_t timed_turn = 0,
-             timed_since_us = 0;  // the turn whose round trip is being measured, or 0
+             timed_since_us = 0;  // the log entry being timed (or 0), and since when
   };
 
   void choose_for(const ReplicaMap::Requirement& quorum, uint64_t now_us);

@@ -73,7 +73,8 @@ class MapMaker {
     return others;
   }
 
-  // A list that does not contain this node needs W other copies instead of W - 1.
+  // Computes the write quorum of a preference list. It needs W - 1 other copies, or W if the list
+  // does not contain this node.
   ReplicaMap::Group group_of(std::vector<Peer> others) const {
     const bool own = std::erase(others, kSelf) != 0;
     const unsigned needed = view_.quorum().write - (own ? 1 : 0);

@@ -83,7 +83,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   release_replies();
 }
 
-// Appends the quorum that the current turn needs among the replicas of this ReplicaMap::Group.
+// Appends the write quorum that the next log entry needs among the replicas of group `number`.
 void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
   QUORATE_ASSERT(in_turn_[number] != 0);
   quorums.push_back(tracker_.groups()[number].for_copies(in_turn_[number]));
@@ -133,8 +133,8 @@ void Replicator::changed(const object::Change& change) {
   elections_->add(tracker_.last_turn() + 1, change, hash, durability);
 }
 
-// Whether a change of a TTL may be sent without the key's value. It may if no live replica has
-// missed a change, because each then has that value. A replica that is down gets the value by
+// Whether a change of a TTL is allowed to be sent without the key's value. It is if no live replica
+// has missed a change, because each then has that value. A replica that is down gets the value by
 // catching up.
 bool Replicator::has_base(const object::Change& change) const {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of(change);
@@ -156,8 +156,8 @@ void Replicator::end_turn(uint64_t position) {
   }
   turn_groups_.clear();
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  // A turn's deadline is never before that of the previous turn, because its replies also wait for
-  // all earlier turns.
+  // A log entry's deadline is never before that of the previous entry, because its replies also
+  // wait for all earlier entries.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
   update_holder_limit();
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
@@ -180,8 +180,8 @@ void Replicator::end_turn(uint64_t position) {
   arm_deadline_timer();
 }
 
-// Sends the turn only once the local journal has it, because a follower counts the leader's copy
-// and its own as a majority.
+// Holds back the log entry's messages until the local journal has it, because a follower counts the
+// leader's copy and its own as a majority.
 void Replicator::send_when_journaled(uint64_t turn) {
   const bool is_journaled = parts_.scheduler.is_journaled() && journaled_turn_ + 1 == turn;
   if (is_journaled || runtime::mutant(runtime::Mutant::sent_before_sync)) {
@@ -199,7 +199,7 @@ void Replicator::send_when_journaled(uint64_t turn) {
 }
 
 // Extends the write timeouts after a long command. Its changes are only now being sent, and the
-// acknowledgements of earlier turns could not be read while it ran.
+// acknowledgements of earlier writes could not be read while it ran.
 void Replicator::allow_for_long_turn() {
   const runtime::Clock& clock = parts_.loop.clock();
   const uint64_t now_us = clock.latest_us();
@@ -210,7 +210,7 @@ void Replicator::allow_for_long_turn() {
   arm_deadline_timer();
 }
 
-// The timeout of the current turn, which grows with the size of its largest message.
+// Returns the timeout of the next log entry, which grows with the size of its largest message.
 uint64_t Replicator::write_timeout_us() const {
   size_t bytes = 0;
   for (const auto& peer : peers_) bytes = std::max(bytes, peer->unsent_bytes());
@@ -293,8 +293,8 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       [[fallthrough]];
     case Verdict::later:
       if (!response) break;
-      // Stop resending if the turn's term has ended. This node must detect that itself, because a
-      // replica that has left the group responds `later`, never `superseded`.
+      // Stop resending if the term of the log entry has ended. This node must detect that itself,
+      // because a replica that has left the group responds `later`, never `superseded`.
       if (at->terms.has_ended(turn)) return give_up(index, *at, TurnTerms::Refusal::superseded);
       at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
@@ -303,8 +303,8 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
   parts_.loop.start_once(peer.retry, settings_.retry_us, [this, index] { resend(index); });
 }
 
-// Stops resending a turn that the replica has refused. Unless an election discards its changes, the
-// replica gets them by catching up.
+// Stops resending a log entry that the replica has refused. Unless an election discards the entry's
+// changes, the replica gets them by catching up.
 void Replicator::give_up(PeerIndex index, Message& message, TurnTerms::Refusal why) {
   const TurnTerms terms = message.terms;
   tracker_.rejected(index, message.turn);
@@ -594,7 +594,7 @@ void Replicator::arm_deadline_timer() {
   const uint64_t due_us = std::max(tracker_.next_deadline_us(), grace_ends_us_);
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  constexpr uint64_t kOverdueUs = 5000;  // A turn may be overdue if a lease holder lacks it.
+  constexpr uint64_t kOverdueUs = 5000;  // A lease holder can hold a write past its deadline.
   parts_.loop.start_once(deadline_, due_us > now ? due_us - now : kOverdueUs, [this] {
     tracker_.expire(parts_.loop.clock().monotonic_us());
     release_replies();

@@ -33,8 +33,8 @@ void TurnTerms::on_acknowledged(const object::NodeId& receiver, uint64_t turn) c
   for (const Term& term : terms_) term.group->acknowledge(*term.log, receiver, turn);
 }
 
-// If the message has several terms, `superseded` does not say which of them is stale. So no group
-// steps down yet: each sends another InstallRequest, whose response tells.
+// Reports a refusal to each term's group. If the message has several terms, `superseded` does not
+// say which is stale, so no group steps down yet: each finds out with another InstallRequest.
 void TurnTerms::on_refused(const object::NodeId& receiver, Refusal why) const {
   const bool is_superseded = why == Refusal::superseded && terms_.size() == 1;
   for (const Term& term : terms_) term.group->on_refused(*term.log, receiver, is_superseded);

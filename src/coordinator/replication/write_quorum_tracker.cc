@@ -27,7 +27,7 @@ void WriteQuorumTracker::set_groups(std::shared_ptr<const ReplicaMap> map,
 }
 
 // Assigns each group of replicas a bit of ReplicaSets, so that a reply can wait for its own groups
-// only. That is switched off while there are stand-ins, because a slot then has two groups.
+// only. That is switched off while a sloppy quorum is in use, because a slot then has two groups.
 void WriteQuorumTracker::renumber_sets() {
   is_divided_ = groups_.size() > 1 && map_->view == nullptr;
   renumbered_turn_ = last_turn() + 1;
@@ -89,8 +89,8 @@ void WriteQuorumTracker::acknowledged(Peer peer, uint64_t turn) {
   advance();
 }
 
-// This is the commit point. Each turn that is removed here is committed, unless time_out() has
-// recorded it.
+// Removes the oldest log entries that no longer wait for a quorum or a lease holder. This is the
+// commit point: each is committed, unless time_out() has recorded it.
 void WriteQuorumTracker::advance() {
   while (!turns_.empty() && turns_.front().quorums.empty() && holders_have(first_)) {
     begin_ = turns_.front().end;
@@ -161,8 +161,8 @@ void WriteQuorumTracker::rejected(Peer peer, uint64_t turn) {
   advance();
 }
 
-// A turn fails early only if a replica has rejected it and too few others are up. Without a
-// rejection it waits, because peers that are down may come back before the deadline.
+// Whether the log entry fails before its deadline: a replica has rejected it, and too few others
+// are up. Without a rejection it waits, because peers that are down may come back in time.
 bool WriteQuorumTracker::cannot_reach_quorum(const Turn& turn) const {
   const auto is_up = [this](Peer peer) { return !is_down(peer); };
   return std::ranges::any_of(turn.quorums, [&](const OpenQuorum& quorum) {
@@ -179,7 +179,7 @@ void WriteQuorumTracker::expire(uint64_t now_us) {
 }
 
 void WriteQuorumTracker::time_out(Turn& turn) {
-  QUORATE_ASSERT(!turn.quorums.empty());  // a turn that has its quorum never times out
+  QUORATE_ASSERT(!turn.quorums.empty());  // an entry that has its quorum never times out
   ReplicaSets failed = first_ <= renumbered_turn_ ? kAllReplicaSets : 0;
   for (const OpenQuorum& quorum : turn.quorums) failed |= quorum.sets;
   for (; failed != 0; failed &= failed - 1) {
@@ -190,7 +190,7 @@ void WriteQuorumTracker::time_out(Turn& turn) {
   ++turns_timed_out_;
   last_timed_out_ = last_turn();
   if (runtime::mutant(runtime::Mutant::committed_when_timed_out)) return;
-  // Thousands of turns may time out at once, so adjacent ones share a range.
+  // Thousands of log entries may time out at once, so adjacent ones share a range.
   if (!timed_out_.empty() && timed_out_.back().end == turn.begin) {
     timed_out_.back().end = turn.end;
   } else {

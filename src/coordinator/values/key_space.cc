@@ -301,9 +301,9 @@ void KeySpace::put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
 
 // ---- elements
 
-// Updates `ref` after a write of an element. If the write may conflict, a new collection records
-// that it has no TTL, so that a concurrent write cannot bring back the TTL that the key had before
-// it was removed.
+// Updates `ref` after a write of an element. If the write may conflict, the key's TTL is written
+// again (repeat_expiry()). A new collection records that it has no TTL, so that a concurrent write
+// cannot bring back the TTL that the key had before it was removed.
 void KeySpace::element_written(KeyRef& ref, storage::Entry* entry) {
   const bool is_new = !ref.exists;
   refresh(ref, entry);
@@ -414,8 +414,8 @@ void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view p
 
 void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms) {
   // amend() lets a concurrent removal win, so it is needed only if the write may conflict. It is
-  // also avoided if a conflict has left elements of several types (shadows), because its earlier
-  // timestamp could change which type the key shows.
+  // also avoided if a conflict has left elements of several types (shadows). amend() uses an
+  // earlier timestamp than a new write, which could change which type the key shows.
   if (!may_conflict() || elements(ref).shadows() != 0) {
     std::string scratch;
     return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
@@ -487,8 +487,8 @@ void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
   for (size_t i = count; i > 0; --i) remove_at(ref, first + i - 1, id);
 }
 
-// Removes the element at `rank`, which is cheaper to find than one with an id. REQUIRES: another
-// element remains.
+// Removes the element at `rank`, which is faster than a lookup by id. `id` is scratch space.
+// REQUIRES: another element remains.
 void KeySpace::remove_at(KeyRef& ref, size_t rank, std::string& id) {
   storage::ElementPlace place = elements(ref).tree().place_at(rank);
   const storage::ElementView element = place.element();

@@ -67,7 +67,8 @@ void PreparedChanges::changed(const object::Change& change) {
 
 void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.id());
-  // Keep the entry only if this step has applied the transaction's changes to it.
+  // Save the entry for the transaction's next begin() only if the transaction has used the key
+  // since the last begin(). Otherwise the entry lacks the transaction's changes.
   if (at == keys_.end() || at->second.step != steps_) return;
   KeyState& of = at->second;
   of.kept = std::move(entry);
@@ -103,8 +104,8 @@ void PreparedChanges::end() {
 
 // ---- large values
 
-// After a piece of a spilled key (see the header), the slot's version vector is rewound. Such
-// pieces are never replicated, so their dots would otherwise leave gaps in it.
+// Once a large value is no longer recorded change by change (`is_spilled`), the slot's version
+// vector is rewound after each piece. Such pieces are never replicated, so they would leave gaps.
 bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<void()>& command) {
   const storage::SlotClocks::Mark before = store_.clocks().mark(key.slot);
   const size_t recorded = changes_.size();
@@ -115,8 +116,8 @@ bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<
   if (at == keys_.end()) return false;
   KeyState& of = at->second;
   if (of.is_spilled && changes_.size() == recorded) store_.core().clocks().rewind(key.slot, before);
-  // Do not spill in a database that the transaction flushes, because the flush would also remove
-  // the hidden key that holds the spilled value.
+  // Keep recording the changes in a database that the transaction flushes, because the flush would
+  // also remove the hidden key that holds a large (spilled) value until the commit.
   const bool is_large = of.bytes >= store_.settings().large_collection_bytes / 4;
   of.is_spilled = of.is_spilled || (is_large && of.kept != nullptr && !has_flushed(key.db));
   return of.is_spilled;

@@ -13,9 +13,10 @@
 namespace quorate::redis {
 namespace {
 
-// Attempts to add a rule back off, because each failed one may have delayed clients.
+// The bounds of the exponential backoff after a failed attempt to add colocation rules. Each
+// attempt may block clients for a while.
 constexpr uint64_t kRuleBackoffUsMin = 1'000'000, kRuleBackoffUsMax = 300'000'000;
-// Half of the possible rules are left for the operator.
+// Rules for job queues are added only up to half of the limit. The rest is left for the operator.
 constexpr size_t kAutomaticRulesMax = cluster::ColocationRules::kPatternsMax / 2;
 constexpr double kQueueMemoryShareMax = 0.05;
 

@@ -51,8 +51,8 @@ KeyMover::KeyMover(DispatchEnv& env, SyncMembers sync_members)
        [this](std::span<const object::Key> keys) { return prepare(keys, Caller::script); }});
 }
 
-// A client's request waits until keys begin to move. A running script waits only while the old
-// slots are sealed, because before that it may still use them.
+// Whether the caller must wait for the change of the colocation rules. A client waits until keys
+// begin to move. A running script waits only once the old slots refuse requests (is_sealed()).
 bool KeyMover::must_wait(Caller caller) const {
   const KeyPlacement& placement = env_.placement();
   return caller == Caller::script ? placement.is_sealed() : placement.phase() < Phase::moving;
@@ -64,8 +64,8 @@ bool KeyMover::is_usable(const object::Key& key, Caller caller) {
   return placement.phase() == Phase::moving ? has_moved(key.name) : !must_wait(caller);
 }
 
-// Whether the key is known to have left its old slot, from the cache or from a current local
-// replica of that slot. Otherwise it takes a transaction to find out.
+// Whether the key is known to have left its old slot: it is in `moved_`, or an up-to-date local
+// replica of that slot lacks it. False means that it takes a transaction to find out.
 bool KeyMover::has_moved(std::string_view name) {
   const object::Key old_copy = env_.placement().old_copy(name);
   const bool is_remembered = moved_[0].contains(old_copy.hash) || moved_[1].contains(old_copy.hash);
@@ -174,8 +174,8 @@ Async<Status> KeyMover::sweep() {
     cursor = *next;
     if (!status) co_return status;
     if (cursor != 0) continue;
-    // Finally complete any interrupted move. Its record must be removed even if all its keys have
-    // expired.
+    // Finally complete any move that a failure has interrupted. The hidden key that lists the keys
+    // of that move must be removed even if they have all expired.
     co_return co_await complete_interrupted_move(env_, sync_members_, Caller::client);
   }
   co_return Status();  // Another node has completed the change.

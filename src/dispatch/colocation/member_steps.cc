@@ -40,8 +40,8 @@ Async<void> report_step(Async<bool> step, Continuation<bool> done) {
 
 }  // namespace
 
-// A step is confirmed only if the sender knows as many members as this node. Otherwise the sender
-// may have left out a new member.
+// Serves the steps that other nodes request. A step is confirmed only if the sender knows as many
+// members as this node, because a sender that knows fewer has left out a new member.
 void MemberSteps::serve(cluster::PeerCalls& calls) {
   calls.serve<MemberStepRequest>([this](const object::NodeId&, const auto& request, auto reply) {
     auto state = Colocation::decode(request.state);
@@ -69,8 +69,9 @@ Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
       2 * missing < std::min<int64_t>(view.quorum().replicas, std::ssize(view.members()));
 }
 
-// The state is stored on disk if it is new, and always for a drain. Gossip may have brought it
-// without storing it, and the node must still refuse the old slots after a crash.
+// Runs the step on all shards of this node. It first stores `state` on disk if that is newer, and
+// always for a drain: gossip may have brought the state without storing it, and the node must still
+// refuse requests for the old slots after a crash.
 Async<bool> MemberSteps::take_on_node(MemberStep step, Colocation state) {
   if (step == MemberStep::drain || state.version() > env_.placement().state().version()) {
     const runtime::Future<runtime::Status> storing(env_.loop());

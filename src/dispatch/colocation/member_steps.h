@@ -23,9 +23,9 @@ class MemberSteps {
       : env_(env), all_(all), drain_(std::move(drain)) {}
 
   void serve(cluster::PeerCalls& calls);
-  // Returns whether all members have confirmed the step. For MemberStep::sync it is enough that all
-  // responding members have, or a majority of every key's replicas. REQUIRES: the state is
-  // committed.
+  // Runs the step on all members, and returns whether all have confirmed it. For MemberStep::sync
+  // it is enough that all responding members have, or a majority of every key's replicas. REQUIRES:
+  // the state is committed.
   runtime::Async<bool> take_everywhere(MemberStep step, cluster::Colocation state);
 
  private:

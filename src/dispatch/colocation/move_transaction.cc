@@ -23,8 +23,8 @@ constexpr uint64_t kIntentPollUs = 50'000, kIntentTimeoutUs = 5'000'000;
 
 class MoveTransaction {
  public:
-  // If the transaction finds a move record, it moves the keys in that record instead of `names`.
-  // REQUIRES: the names outlive it.
+  // The transaction moves the keys in `names`. But if it finds the record of an interrupted move,
+  // it moves the keys of that record instead. REQUIRES: the names outlive this object.
   MoveTransaction(DispatchEnv& env, const KeyMover::SyncMembers& sync_members,
                   std::span<const std::string> names, KeyMover::Caller caller)
       : env_(env),
@@ -66,8 +66,8 @@ class MoveTransaction {
   Move on_record(std::string_view step) const { return {record_key_, record_key_, step}; }
   bool has_work() const { return !moves_.empty() || !found_record_.empty(); }
 
-  // The move takes the cluster-wide script lock, unless the calling script has it. Commands over
-  // all keys take that lock too, so they never see a key twice or not at all.
+  // Locks the keys in their old slots, and takes the cluster-wide script lock unless the calling
+  // script has it. Commands over all keys take that lock too, so they see each key exactly once.
   Async<Status> lock() {
     const bool takes_script_lock = caller_ == KeyMover::Caller::client;
     if (!takes_script_lock && !env_.clustered()) co_return Status();  // The script has all slots.
@@ -87,8 +87,8 @@ class MoveTransaction {
     co_return status;
   }
 
-  // Selects the keys whose old copy exists. Only their new copies are locked later, because the
-  // caller may itself hold the lock on a key that has already moved.
+  // Selects the keys that still exist in their old slots. Only these are later locked in their new
+  // slots, because the caller may itself hold the lock on a key that has already moved.
   Async<Status> choose_keys() {
     if (driver_.two_phase() != nullptr && driver_.two_phase()->is_loose()) {
       co_return runtime::fail(ErrorCode::no_quorum,
@@ -119,8 +119,8 @@ class MoveTransaction {
     moves_.resize(completed_);
   }
 
-  // Copies the values in parts. Each part is committed, which proves that the transaction still
-  // holds the locks on both copies.
+  // Copies the values to their new slots, in chunks. Each chunk is committed, which proves that the
+  // transaction still holds the locks on both copies.
   Async<Status> copy() {
     std::vector<Move> open = moves_;
     for (std::string_view write = "replace"; !open.empty(); write = "extend") {
@@ -142,8 +142,8 @@ class MoveTransaction {
     co_return Status();
   }
 
-  // The removals commit while the locks are kept. The transaction's final commit would release the
-  // script lock before all its changes are applied.
+  // Removes the keys from their old slots, once the new copies are on disk. It commits without
+  // unlocking, because the final commit would release the script lock before all is applied.
   Async<Status> remove_old_copies() {
     const bool is_synced = co_await sync_members_();
     if (!is_synced) co_return keys_are_moving();
@@ -219,8 +219,8 @@ Async<Status> move_keys(DispatchEnv& env, const KeyMover::SyncMembers& sync_memb
   co_return Status();
 }
 
-// It retries after -TRYAGAIN, because the keys are refused until the prepared transaction that a
-// crashed move has left on them is resolved.
+// A move that has crashed may have left a prepared transaction on the keys. They are refused with
+// -TRYAGAIN until it is resolved, so this function retries for up to kIntentTimeoutUs.
 Async<Status> complete_interrupted_move(DispatchEnv& env, const KeyMover::SyncMembers& sync_members,
                                         KeyMover::Caller caller) {
   const uint64_t until_us = env.loop().clock().monotonic_us() + kIntentTimeoutUs;

@@ -12,11 +12,12 @@
 
 namespace quorate::redis {
 
-// An error is the text of a client's reply. REQUIRES: the names are distinct.
+// Moves the named keys to their slots under the new colocation rules. An error is the text of a
+// client's reply. REQUIRES: the names are distinct.
 runtime::Async<runtime::Status> move_keys(DispatchEnv& env,
                                           const KeyMover::SyncMembers& sync_members,
                                           KeyMover::Names names, KeyMover::Caller caller);
-// Moves the keys of the move record, if there is one.
+// Completes a move of keys that a failure has interrupted, if there is one.
 runtime::Async<runtime::Status> complete_interrupted_move(DispatchEnv& env,
                                                           const KeyMover::SyncMembers& sync_members,
                                                           KeyMover::Caller caller);

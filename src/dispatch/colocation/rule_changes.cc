@@ -24,8 +24,8 @@ constexpr uint64_t kClosedTimeoutUs = 1'000'000, kChangeRetryUs = 500'000;
 constexpr uint64_t kMemberSyncTimeoutUs = 2'000'000, kMemberSyncRetryUs = 50'000;
 constexpr unsigned kChangeAttemptsMax = 3;
 
-// Writes `to`. If the register is already newer than `from`, it writes the register's own value
-// again instead, so that this value is certainly committed.
+// Returns the register's next value, which is normally `to`. If the register is already newer than
+// `from`, its present value is proposed again instead, so that this value is certainly committed.
 cluster::SharedTexts compare_and_set(const Colocation& from, const Colocation& to,
                                      cluster::SharedTexts now) {
   const auto proposed = Colocation::decode(now[kProposedState]);

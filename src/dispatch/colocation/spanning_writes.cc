@@ -19,7 +19,7 @@ size_t shared_bytes(std::string_view one, std::string_view other) {
   return static_cast<size_t>(std::ranges::mismatch(one, other).in1 - one.begin());
 }
 
-// Returns the beginning of the text up to its last colon.
+// Returns the text up to and including its last colon, or an empty text if it has none.
 std::string_view whole_segments(std::string_view text) {
   return text.substr(0, text.rfind(':') + 1);
 }
@@ -32,7 +32,8 @@ bool is_identifier(std::string_view segment) {
   return segment.find_first_of("0123456789") != std::string_view::npos;
 }
 
-// Whether the text has no character that is special in a rule, in INFO or in a shell.
+// Whether the text is short, not empty, and has no character that is special in a colocation rule,
+// in INFO or in a shell.
 bool is_plain_prefix(std::string_view text) {
   return !text.empty() && text.size() <= kSuggestedBytesMax &&
          std::ranges::all_of(text, [](unsigned char c) {
@@ -90,7 +91,8 @@ void ScriptKeys::note(std::span<const object::Key> declared, const object::Key& 
                                std::ranges::count(declared, used.slot, &object::Key::slot) == 0);
 }
 
-// Samples at random, because a fixed interval could always hit the same request of a cycle.
+// Counts a multi-slot write, and returns whether to examine its keys. The choice is random, because
+// a fixed interval could always hit the same request of a client's cycle.
 bool SpanningWrites::count_and_sample() {
   constexpr uint64_t kMultiplier = 48'271, kModulus = 2'147'483'647;  // Park and Miller's generator
   ++statistics_.spanning_writes;

@@ -21,8 +21,8 @@ void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t s
   waited.queue.emplace(place, Waiter{id, std::move(wake), needed});
   waited.by_id.emplace(id, place);
   if (waiters_++ == 0) space_.add_listener(*this);
-  // A pop is served if its key already exists. A reader of a stream checks the key itself after
-  // this call.
+  // If the key of a blocked pop already exists, the next serve() checks it. For a reader of a
+  // stream the caller checks the key itself.
   if (consumes_elements(type) && space_.store().find(key) != nullptr) mark(name_of(key));
 }
 
@@ -57,7 +57,8 @@ void KeyWaits::changed(const object::Key& key) {
   mark(at->first);
 }
 
-// This may be called in the middle of a command or outside any, so serving is posted as a task.
+// Handles the expiry or eviction of a key. That can happen in the middle of a command or outside
+// any, so the waiters are served in a later task.
 void KeyWaits::lost(const object::Key& key, storage::Loss /*loss*/) {
   changed(key);
   if (ready()) loop_.post([this] { serve(); });
@@ -125,8 +126,8 @@ KeyWaits::Queue::const_iterator KeyWaits::next_waiter(const Waited& waited,
   return typed->first.order < any->first.order ? typed : any;
 }
 
-// The key is looked up again after each wake, because a waiter may remove itself, others, and the
-// whole queue.
+// Wakes the waiters that the key can satisfy, oldest first. The key is looked up again after each,
+// because a waiter's callback might remove any waiter, or the whole queue.
 void KeyWaits::serve(const Name& name) {
   std::optional<Order> last;
   for (auto at = waited_.find(name); at != waited_.end(); at = waited_.find(name)) {

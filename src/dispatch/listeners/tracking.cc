@@ -11,16 +11,16 @@ namespace quorate::redis {
 namespace {
 
 constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
-// Nodes report the keys that scripts read only from this data format on.
+// The first version of the cluster's data format in which nodes report the keys that scripts read.
 constexpr uint64_t kScriptReadsFormat = cluster::kSharedCacheFormat;
 
-// Whether the command's keys count as read. That includes the declared keys of a script, unless the
-// feeds report what it really reads.
+// Whether the command is read-only or a script, so that a tracking client might cache its keys.
 bool reads_its_keys(const CommandSpec& spec) {
   return spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
 }
 
-// `redirected` means that `client` is a redirect target, which may use RESP2 if it is a subscriber.
+// Sends the client an invalidation of `names`, or of all keys if that is empty. A RESP2 client gets
+// it only if it is the target of a REDIRECT (`redirected`) and has a subscription.
 void push_invalidation(ShardEnv& env, const ClientState& client,
                        std::span<const std::string_view> names, bool redirected) {
   OutputBuffer message;
@@ -79,8 +79,8 @@ void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) 
       });
 }
 
-// Coverage uses the plain hash slot of a key's name, and not the slot in which it is stored.
-// Invalidations name no database, and the colocation rules may change.
+// This tests the plain hash slot of a key's name, and not the slot in which the key is stored,
+// because invalidations name no database and the colocation rules can change.
 bool Tracking::covers(const Request& request) const {
   if (is_of_tracked_script(request)) return covered_->size() == object::kSlots;
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
@@ -178,7 +178,7 @@ void Tracking::invalidate_own(const ClientState& client, const Request& request)
   }
 }
 
-// Keys are chosen at random, so that no order has to be maintained.
+// The keys to invalidate are chosen at random, so that the table needs no LRU order.
 void Tracking::forget_surplus() {
   const uint64_t keys_max = env_.settings().tracked_keys_max;
   while (keys_max != 0 && readers_.size() > keys_max) {

@@ -127,9 +127,9 @@ void TrackingFeed::flushed() {
   if (listening_) turn_.push_back({.all = true});
 }
 
-// Copies of other shards' keys are skipped, because those shards report the read. If another node
-// leads the key, the key is also invalidated at once, because that node's next invalidation could
-// overtake this report.
+// Keys that were only copied here from another shard are skipped, because that shard reports the
+// read. A key that another node leads is also reported as changed, because that node's next
+// invalidation could overtake the report of the read.
 void TrackingFeed::note_reads(const Request& request) {
   const CommandSpec& spec = *request.spec;
   const bool is_script = spec.has(command_flag::kNoMandatoryKeys);
@@ -239,7 +239,8 @@ void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
       });
 }
 
-// `anew` means that no local client has tracked a key yet, so none can have missed a change.
+// Subscribes to the key changes of every other member, or renews the subscriptions. `anew` means
+// that no local client has tracked a key yet, so none can have missed a change.
 void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   if (!done) done = [] {};
   if (!env_.clustered()) return done();
@@ -276,9 +277,9 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   flushed();
 }
 
-// Invalidates all keys, at each failed renewal until the node is declared dead. That node may still
-// commit writes whose invalidations do not arrive, while clients here cache the results of quorum
-// reads.
+// Makes the tracking clients here invalidate all keys, unless the node was already unsubscribed and
+// is dead or no member. An unreachable node might still commit writes whose invalidations are lost,
+// while clients here cache the results of quorum reads.
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
   const cluster::ClusterView& view = env_.cluster().view();
   const cluster::ClusterView::Place place = view.find(id);

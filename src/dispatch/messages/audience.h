@@ -60,7 +60,7 @@ class Audience {
 // that node.
 class AudienceEnds {
  public:
-  // REQUIRES: `end` is not below an earlier one.
+  // Sets the number of every node in `audience` to `end`. REQUIRES: `end` never decreases.
   void note(const Audience& audience, uint64_t end) {
     if (audience.is_everyone_) {
       of_everyone_ = end;

@@ -11,7 +11,8 @@ namespace {
 // A node keeps this many bytes of its own stream for members that do not respond. Its copies of all
 // other streams share a second allowance of the same size.
 constexpr size_t kKeptStreamBytes = size_t{8} << 20;
-// The limit for entries that are on their way to responding members, or are held back.
+// The limit for a stream's entries that are on their way to responding members, or that wait for
+// causally earlier ones.
 constexpr size_t kActiveStreamBytes = size_t{64} << 20;
 // A publisher waits 1 s for all responding members, or 5 s while fewer than W have its message.
 constexpr uint64_t kAllMembersUs = 1'000'000, kQuorumOfMembersUs = 5'000'000;
@@ -47,10 +48,10 @@ void Broadcast::send(std::string records, Done done) {
   advance_own();
 }
 
-// The node `from` has a new subscriber, so this node gives up the lease that let it withhold
-// messages from that node (interest_leases.h). It responds only once that node has delivered a
-// barrier entry, so that the subscriber does not get just some of the earlier messages. The barrier
-// also says up to which turn this node has sent its messages as a leader.
+// The node `from` has a new subscriber, so this node gives up the lease that let it skip that node
+// for some channels (interest_leases.h). It responds only once `from` has delivered an entry
+// without messages, which is sent after all earlier ones, so that the subscriber does not get just
+// some of those. That entry also says how far this node has sent its messages as a leader.
 void Broadcast::on_revocation(const object::NodeId& from, cluster::Responder<wire::Nothing> reply) {
   interests_.give_up(from);
   if (own_ == nullptr) return reply({});
@@ -129,8 +130,8 @@ bool Broadcast::has_ended(Pending& first) {
   return true;
 }
 
-// Records the members that lack an entry whose publishers now get their replies. All nodes are
-// told, so that none sends such a member a script whose messages would overtake that entry.
+// Marks the members that lack an entry although its publishers now get their replies. All nodes are
+// told, so that none forwards a script to such a member: its messages would overtake the entry.
 void Broadcast::note_skipped_members(const Pending& ended) {
   BroadcastEntry notice{now_us()};
   for (const cluster::ClusterView::Node& member : env_.cluster().view().members()) {
@@ -225,14 +226,14 @@ void Broadcast::deliver_next(Copy& copy) {
     if (!entry.wanted_by.is_everyone() && now_us() < earlier.sent_us + kHoldBackUs)
       note_dependency(earlier);
   }
-  // Report a gap if this node, as a new leader, has already delivered later messages of the
-  // previous term. It could not know that this entry preceded them.
+  // Treat the entry as lost if this node, as a new leader, has already delivered later messages of
+  // the previous term. It could not know that this entry preceded them.
   if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
     delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
   }
-  // The sender did not wait for these members, so they count as lagging here too, until they have
-  // delivered this node's next entry, which depends on `entry`. If one of them is reachable, the
-  // wait for a delivery makes the outbox send that entry now, even if it is empty.
+  // The sender did not wait for the members in `skipped`, so they count as lagging here too, until
+  // they have delivered this node's next entry, which depends on `entry`. If such a member
+  // responds, when_delivered() makes the Outbox send that next entry now, even if it is empty.
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
     note_behind(node, own_->end());

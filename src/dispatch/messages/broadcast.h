@@ -46,7 +46,7 @@ class Broadcast {
   void follow_view();
 
  private:
-  // The stream of another node.
+  // This node's copy of another node's stream of Pub/Sub messages.
   struct Copy {
     std::unique_ptr<MessageStream> stream;
     bool is_latest = false;  // This is the current stream of its sender, which has not restarted.

@@ -10,12 +10,11 @@ namespace quorate::redis {
 namespace {
 
 // The length of a lease, which is the longest that a failed publishing node can delay a SUBSCRIBE.
-// The holder counts from its request and stops earlier, to allow for clock rates that differ by 1
-// %.
+// The holder counts from its request and stops 2% earlier, because clock rates may differ by 1%.
 constexpr uint64_t kInterestLeaseUs = 500'000, kInterestHeldUs = kInterestLeaseUs / 100 * 98;
 constexpr uint64_t kInterestRenewalUs = 200'000;
-// Leases are renewed only if this many entries were sent since the last renewal. With fewer, they
-// would cost more than they save.
+// Leases are renewed only if this node has sent at least this many batches of messages within one
+// renewal interval. With fewer, the renewals would cost more traffic than the leases save.
 constexpr uint64_t kEntriesPerRenewalMin = 3;
 
 // The properties of a stream entry that decide which nodes need it.
@@ -46,7 +45,8 @@ EntryTopics topics_of(std::string_view records) {
 
 }  // namespace
 
-// While a member does not respond, all nodes get every message, so that they know what it lacks.
+// While a member does not respond, every message goes to all nodes, so that each of them knows
+// which messages that member has missed.
 Audience InterestHolder::audience_of(std::string_view records) {
   const cluster::ClusterView& view = env_.cluster().view();
   const EntryTopics topics = topics_of(records);
@@ -146,7 +146,8 @@ void InterestGrantor::release() {
   if (--reservations_ == 0) reserved_ = {};
 }
 
-// The response ends only the grant that it revokes, and not one that was made since.
+// Asks `holder` to give up its lease. The response erases the grant only if it still expires at
+// `until_us`, so that a grant which was made meanwhile is kept.
 void InterestGrantor::revoke(const object::NodeId& holder, uint64_t until_us) {
   auto done = [this, holder, until_us](const auto& response) {
     const auto grant = grants_.find(holder);

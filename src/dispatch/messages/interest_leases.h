@@ -61,10 +61,10 @@ class InterestGrantor {
   // Serves PeerService::interest_lease from now on. REQUIRES: the shard has a ShardCluster.
   InterestGrantor(ShardEnv& env, const Subscriptions& subscriptions);
 
-  // Whether all members send the messages of these slots here.
+  // Whether all members send this node the messages of the channels that hash to these slots.
   bool receives(const object::SlotSet& slots) const;
-  // Makes all members send the messages of these slots here, and then calls `done`. They keep doing
-  // so until release(), and after that while the slot has a subscriber.
+  // Makes all members send this node the messages of the channels in these slots, and then calls
+  // `done`. They keep doing so until release(), and after that while a slot has a subscriber.
   void reserve(const object::SlotSet& slots, runtime::Task done);
   void release();
 

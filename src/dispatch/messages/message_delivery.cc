@@ -60,8 +60,8 @@ bool MessageDelivery::advance(const MessageRecord& record, Sender sender, uint64
   const bool is_adopted = record.source == MessageRecord::Source::successor;
   const bool is_new_term = record.term != cursor.term;
   const bool lacks_end = is_new_term && !is_first && cursor.turn != MessageRecord::kEndOfTerm;
-  // Missing turns are looked for only in what a new leader sends of the previous term. A leader's
-  // own messages come in a stream with sequence numbers, which shows any gap.
+  // Only a record that a new leader resends from the previous term is checked for missing
+  // predecessors. A leader's own records have sequence numbers in their stream, which show any gap.
   const bool lacks_turns = is_adopted && record.after > (is_new_term ? 0 : cursor.turn);
   if (lacks_end || lacks_turns) report_gap(sent_us, kTurnsMissing);
   // After a failover all client-side caches are invalidated, because the failed leader may not have
@@ -118,8 +118,8 @@ void MessageDelivery::invalidate_caches() {
   });
 }
 
-// A lone node starts to listen when it enters a cluster. A node with seeds listens from its start,
-// because its subscribers already expect the cluster's messages.
+// A node expects other nodes' messages from when it enters a cluster, or from its start if it has
+// seeds. If it cannot reach a majority for kCutOffUs, it reports lost messages.
 void MessageDelivery::follow_view(const cluster::ClusterView& view) {
   if (std::exchange(was_alone_, view.alone() && !view.yet_to_join()) && !view.yet_to_join())
     listening_since_us_ = now_us();

@@ -23,8 +23,8 @@ namespace quorate::redis {
 class Subscriptions;
 class Tracking;
 
-// The number of subscribers that each message has reached. Only messages that belong to no turn,
-// such as those of PUBLISH, have a count.
+// The number of subscribers that each message has reached. Messages that were replicated with
+// writes, such as keyspace events, have no entry; those of a plain PUBLISH do.
 using ReceiverCounts = std::vector<uint64_t>;
 
 class MessageDelivery {
@@ -33,12 +33,15 @@ class MessageDelivery {
       : env_(env), subscriptions_(subscriptions), tracking_(tracking) {}
 
   enum class Sender : uint8_t { this_node, other_node };
-  // REQUIRES: no command is running.
+  // Delivers the messages of encoded MessageRecords to this node's subscribers, and skips
+  // duplicates. REQUIRES: no command is running.
   ReceiverCounts deliver(std::string_view records, Sender sender, uint64_t sent_us);
-  // Reports that messages sent until then may be missing. REQUIRES: `reason` is a string literal.
+  // Closes all subscribers and invalidates client caches, because messages sent before `until_us`
+  // might be lost. Does nothing if this node began to listen later. `reason` must be a literal.
   void report_gap(uint64_t until_us, std::string_view reason);
   void follow_view(const cluster::ClusterView& view);
-  // Returns empty records that say up to which turn this node has sent its messages as a leader.
+  // Returns records without messages that say, for each group that this node leads, up to which
+  // turn (log entry) it has sent the group's messages.
   std::string own_progress() const;
   uint64_t listening_since_us() const { return listening_since_us_; }
   // The last time that this node, as a new leader, delivered a message of the previous term.
@@ -50,7 +53,7 @@ class MessageDelivery {
     storage::Ballot term;
     uint64_t turn = 0;
     bool is_own = false;  // This node sent the last record, as the group's leader.
-    std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs after a move has ended the group
+    std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs once a ring change ends the group
   };
 
   // Moves the group's cursor to the record, and returns false if that is a duplicate.

@@ -121,8 +121,8 @@ bool MessageStream::is_receiver(const object::NodeId& node) const {
   return node != origin_ && node != env_.cluster().view().self_id();
 }
 
-// A new member may have wanted any entry that was dropped before it was known, so these count as
-// lost for it.
+// Returns the state of a member, and creates it if needed. In this node's own stream, the entries
+// dropped before then count as lost for the new member, because it may have wanted them.
 MessageStream::Peer& MessageStream::peer_of(const object::NodeId& node) {
   const auto [at, is_new] = peers_.try_emplace(node);
   if (is_new && origin_ == env_.cluster().view().self_id()) {
@@ -133,7 +133,8 @@ MessageStream::Peer& MessageStream::peer_of(const object::NodeId& node) {
   return at->second;
 }
 
-// Returns the first unstable entry that the node may want and has not delivered, or end().
+// Returns the number of the first entry from `stable_` on that the node might want and has not
+// delivered, or end().
 uint64_t MessageStream::first_lacked_by(const object::NodeId& node, const Peer& peer) const {
   uint64_t number = std::max(peer.delivered, stable_);
   if (number >= std::max(wanted_.of(node), lost_.of(node))) return end();
@@ -166,7 +167,8 @@ void MessageStream::send_to(const object::NodeId& node, Peer& peer) {
   call(node, peer, 0);
 }
 
-// An entry that is too large for a message is not sent. trim() drops it, and receivers see a gap.
+// Sends entry `number` to the node, or a probe if `number` is 0. An entry that is too large for a
+// message is not sent: trim() drops it later, and the receivers report lost messages.
 void MessageStream::call(const object::NodeId& node, Peer& peer, uint64_t number) {
   const std::string packet = encode(node, number);
   if (packet.size() > cluster::kMessageBodyBytesMax - 1024) return;

@@ -67,7 +67,7 @@ class MessageStream {
   // Receives the number of an acknowledged entry (0 for a probe), and its encoded ReceiverCounts.
   using Responded = std::function<void(uint64_t number, std::string_view counts)>;
 
-  // REQUIRES: it lives as long as the shard's loop runs.
+  // Makes an empty stream of the node `origin`. REQUIRES: it lives while the shard's loop runs.
   MessageStream(ShardEnv& env, const object::NodeId& origin, uint64_t id, Responded responded)
       : env_(env), origin_(origin), id_(id), responded_(std::move(responded)) {}
   MessageStream(const MessageStream&) = delete;
@@ -85,12 +85,13 @@ class MessageStream {
     return delivered_ == end() ? nullptr : &entries_[delivered_ - first_];
   }
 
-  // Returns the recipients of the next entry, if these nodes want it.
+  // Returns the nodes to which the next entry must be sent: `wanted_by`, and those that have not
+  // yet delivered an earlier entry which they want.
   Audience recipients_for(Audience wanted_by) const;
   void append(BroadcastEntry entry);
   // Makes everyone a recipient of the entries so far.
   void address_everyone() { addressed_.note(Audience::everyone(), end()); }
-  // Acknowledges the entry that undelivered() returns.
+  // Marks the oldest undelivered entry as delivered here, and acknowledges it to its sender.
   void note_delivered(const ReceiverCounts& counts);
   void note_acknowledged(uint64_t number) {
     if (number >= first_) entries_[number - first_].is_acknowledged = true;
@@ -99,12 +100,12 @@ class MessageStream {
   // Continues at a later entry. REQUIRES: all entries are delivered, and `first` is above end().
   void skip_to(uint64_t first, uint64_t lost_us);
   void note_stable(uint64_t stable) { stable_ = std::max(stable_, stable); }
-  // Drops the entries that are stable, and the oldest ones beyond the limit. It keeps those that
-  // are not delivered, and those from `keep_from` on.
+  // Drops the entries that all interested nodes have delivered, and the oldest ones beyond
+  // `bytes_max`. It keeps those that this node has not delivered, and those from `keep_from` on.
   void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
 
-  // Sends the responding recipients the entries that they lack. With `is_chosen` it sends only to
-  // the nodes that this accepts. Returns false once they have everything.
+  // Sends the responding members the entries that they lack, or only to those for which `is_chosen`
+  // returns true. Returns whether any of these members has yet to deliver an entry.
   bool send(const std::function<bool(const object::NodeId&)>& is_chosen = nullptr);
   // Counts the other members that have delivered the entry, and the responding ones that have not.
   struct Coverage {

@@ -45,8 +45,8 @@ bool Outbox::receives(const object::SlotSet& slots) const {
   return interest_ != nullptr && interest_->receives(slots);
 }
 
-// The reservation cannot end before shard 0 knows of the subscription, because the tasks of one
-// shard arrive there in order.
+// Shard 0 learns of the new subscription before it runs release(), because the tasks that one shard
+// posts arrive in order. So there is no moment in which other nodes may omit these slots.
 runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
   const runtime::Signal reserved;
   all_.post(0, [slots, &origin = env_.loop(), signal = reserved.sender()](Outbox& first) {

@@ -22,8 +22,8 @@ void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
   wire::append(unopened_[env_.cluster().view().group_of(slot)], message);
 }
 
-// A request that only publishes still replicates a turn. That turn carries its recorded reply
-// (receipt), so a retry after a failover does not publish twice.
+// Even a script that only publishes replicates a turn (log entry), through Terms::confirm(). The
+// turn carries the script's recorded reply, so a retry after a failover does not publish twice.
 void TurnEffects::publish(const PubsubMessage& message) {
   if (captured_ != nullptr) return wire::append(*captured_, message);
   if (request_ == nullptr || !env_.clustered()) {
@@ -58,8 +58,8 @@ void TurnEffects::publish_captured(std::string messages) {
 
 // ---- turns
 
-// Attaches the group's messages to the turn, so that a new leader can deliver them. If they are too
-// large, the record only marks them as missing.
+// Adds the group's new messages to the turn (log entry) that is being replicated, so that a new
+// leader can deliver them. If they are too large, the turn only says that messages are missing.
 void TurnEffects::on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) {
   const auto at = terms_.find(group);
   if (at == terms_.end()) return;
@@ -116,8 +116,8 @@ void TurnEffects::note_sent(std::shared_ptr<Term> term) {
   });
 }
 
-// Queues the messages that no term has taken, and closes the terms that have ended. After a failed
-// journal write the messages stay unqueued until a later turn sends their changes.
+// Queues the messages that on_turn() has not replicated, and forgets the terms that have ended.
+// After a failed journal write the messages are not queued until their changes have been written.
 void TurnEffects::end_turn() {
   const storage::Journal& journal = env_.store().journal();
   if (!unopened_.empty() && (env_.store().write_refusal().empty() ||
@@ -142,7 +142,7 @@ void TurnEffects::end_turn() {
   });
 }
 
-// If the current turn has messages, the wait begins only at its end. A script that only publishes
+// If some messages are not queued yet, the wait begins in end_turn(). A script that only publishes
 // writes nothing to the journal, so it may count as committed before its messages are queued.
 void TurnEffects::when_delivered(runtime::Task done) {
   if (has_unopened()) return unopened_waiters_.push_back(std::move(done));
@@ -211,8 +211,8 @@ void TurnEffects::end(const Term& term) {
   outbox_.add(term.record(0, MessageRecord::kEndOfTerm));
 }
 
-// The reports prevent false alarms after a failover. A new leader may have only the later messages
-// of this term, and the other nodes must be able to tell that they have missed no earlier one.
+// Without these reports, other nodes would close their subscribers after a failover. The new leader
+// may have only the later messages of this term, so they must know that they missed no earlier one.
 void TurnEffects::report_progress(Report report) {
   if (!env_.cluster().view().may_discard_writes()) return;
   release();

@@ -19,7 +19,7 @@ namespace quorate::redis {
 
 class FieldChanges {
  public:
-  // REQUIRES: the command's first key is on this shard, and the command has not run yet.
+  // Records the fields' versions. REQUIRES: the command has not run, and its key is on this shard.
   explicit FieldChanges(const CommandContext& context) : context_(context) {
     const coordinator::KeyRef key = open();
     std::set<std::string_view> seen;

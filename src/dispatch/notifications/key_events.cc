@@ -196,7 +196,7 @@ void KeyEvents::run(CommandContext& context) {
   const CommandSpec& spec = context.spec;
   if (spec.code == CommandCode::dyn_relocate || context.is_continuation())
     return spec.handler(context);
-  // Skip a query over all keys: it names keys only to lock them, and they may be on other shards.
+  // A query over all keys gets no events: it names keys only to lock them, even on other shards.
   if (spec.gather != Gather::none && !context.keys.empty()) return spec.handler(context);
   const auto open = [&](const object::Key& key) {
     return context.space.open(key, coordinator::KeySpace::Touch::no);

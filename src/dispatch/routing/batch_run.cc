@@ -34,8 +34,8 @@ constexpr std::string_view kSkipped =
 // How many requests of a batch may wait for loads and quorum reads at the same time.
 constexpr size_t kLookAheadMax = 256;
 
-// Whether so many bytes wait for a peer that its requests are refused with -TRYAGAIN. The link is
-// still read, because it also carries votes and acknowledgements.
+// Whether `bytes` of unsent data are so much that a peer's requests must get -TRYAGAIN. This node
+// cannot just stop reading from the link, which also carries votes and acknowledgements.
 bool is_too_much_to_send(ShardEnv& env, size_t bytes) {
   constexpr uint64_t kBytesMin = 2 << 20, kBytesMax = 32 << 20, kMemoryDivisor = 32;
   if (bytes <= kBytesMin) return false;
@@ -168,8 +168,8 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(env_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
-    // Only a lone node reserves journal space here. A cluster has done so before admission, so that
-    // a leader with a full disk refuses the write in time.
+    // Only a lone node reserves journal space here. In a cluster try_request() has done so already,
+    // so that a leader with a full disk refuses the write in time.
     if (!in_cluster_ && request(i).spec->may_write()) env_.runner().prepare_journal(request(i));
     if (in_cluster_ && request(i).has_scripts) {
       Speculation speculation(env_, request(i));
@@ -260,14 +260,16 @@ void BatchRun::try_request(size_t i) {
   await_admission(i, need);
 }
 
-// A multi-key read is admitted like a write, because only the leader can read it atomically.
+// Returns whether the request must pass the checks for a read or those for a write. A multi-key
+// read counts as a write, because only the leader can read several keys atomically.
 BatchRun::Need BatchRun::need_of(size_t i) const {
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   return changes || request(i).keys.size() > 1 ? Need::change : Need::read;
 }
 
-// Whether the request is a script that runs as a distributed transaction from the start. A
-// forwarded script whose first key now has another leader is refused instead.
+// Whether the request is a script that needs a distributed transaction from the start, because its
+// keys span shards or groups or have another leader. The exception is a forwarded script that may
+// write and whose first key now has another leader: it will be refused instead.
 bool BatchRun::locks_its_keys(size_t i) const {
   if (!is_script(i)) return false;
   const cluster::ClusterView& view = *env_.shard_cluster()->view();
@@ -319,7 +321,8 @@ void BatchRun::await_admission(size_t i, Need need) {
                    dropped = own.dropped_slots](const runtime::Status& status) {
     self->resume(i, [&] {
       if (!status) return self->refuse(i, status);
-      // If a slot was dropped meanwhile, the key may be gone, so advance() admits it again.
+      // If the store has dropped a slot meanwhile, the key may be gone. The request then does not
+      // run now, and advance() tries it again.
       if (self->dropped_slots() == dropped) self->run_admitted(i, need);
     });
   };
@@ -332,8 +335,8 @@ void BatchRun::await_admission(size_t i, Need need) {
   admission.admit(own.ticket, std::move(admitted));
 }
 
-// Whether the request may have read a stale value, because it was admitted as a write without a
-// lease or a quorum read. Only the commit of a change by the request rules that out.
+// Whether the request may read a stale value, because it was let in as a write, without a lease or
+// a quorum read. Only if it commits a change is it certain to have read current data.
 bool BatchRun::may_read_stale(size_t i, Need admitted) const {
   using Certainty = coordinator::Admission::Certainty;
   const coordinator::Admission& admission = env_.shard_cluster()->admission();
@@ -420,9 +423,9 @@ void BatchRun::demand_transaction(size_t i) {
   refuse(i, runtime::fail(ErrorCode::try_again, kNeedsTransaction), BatchEnding::needs_transaction);
 }
 
-// Replies with an error to a request that has not run. After -TRYAGAIN the client's node retries
-// the request. It may also do so after -NOQUORUM, because this node may wrongly suspect the others
-// after a partition. Any other error is the final reply.
+// Replies with an error to a request that has not run. If the client's node may retry it, the batch
+// ends with `ending`. That is so after -TRYAGAIN, and after -NOQUORUM for a forwarded request
+// without its own W, because this node may wrongly suspect the others after a partition.
 void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
   run(i, why);
   const bool may_lag = has_id(i) && !has_own_quorum(i) && why.error().code == ErrorCode::no_quorum;
@@ -463,16 +466,16 @@ bool BatchRun::is_script(size_t i) const {
   return request(i).spec->has(command_flag::kNoMandatoryKeys);
 }
 
-// Suspends a script that has become a distributed transaction. The rest of its batch is skipped,
-// and the client's node resends it. That node can then hold it back for a CLIENT PAUSE or a
-// snapshot.
+// Suspends a script that has become a distributed transaction, and returns the callback for its
+// reply. The rest of a forwarded batch is then skipped and resent by the client's node, which can
+// thus delay those requests for a CLIENT PAUSE or a snapshot.
 Finish BatchRun::defer(size_t i) {
   deferred_ = i;
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
-    // If the outcome is unknown, make the client's node ask for the receipt, which shows whether
-    // the script has committed.
+    // If the outcome is unknown, make the client's node ask for the script's recorded reply (its
+    // receipt), which shows whether the script has committed.
     if (self->has_receipt(i) && code_in_reply(self->written_reply(i)) == ErrorCode::uncertain) {
       self->batches_[self->states_[i].batch].commit.are_reads_uncertain = true;
     }
@@ -532,8 +535,8 @@ void BatchRun::await_first_commits() {
   }
 }
 
-// The waiting task keeps the run alive. The `ended` callback must not own the run, or both would
-// leak if the run never ends.
+// Schedules committed() for after the commit. The scheduled task keeps the run alive, so the
+// `ended` callback need not own it.
 void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
   coordinator::ShardScheduler& scheduler = env_.scheduler();
   auto task = [self = shared_from_this(), batch, sets,
@@ -593,7 +596,7 @@ void BatchRun::post_end(Batch batch) {
   receiver_->post([self = shared_from_this(), batch] { self->end_batch(batch); });
 }
 
-// Runs on the receiver's thread, so the callback and what it owns are destroyed there.
+// Calls the batch's `ended` callback and destroys it, both on the thread of `receiver_`.
 void BatchRun::end_batch(Batch batch) {
   charge_.set(0);
   std::exchange(batches_[batch].ended, nullptr)();
@@ -607,8 +610,8 @@ std::string_view BatchRun::reply(size_t i) const {
   CommitOutcome commit = batches_[reply.batch].commit;
   if (commit.is_certain() && reply.outcome == Outcome::replied) [[likely]]
     return written_reply(i);
-  // A write with its own W is uncertain if it has missed that W. Missing the cluster's W does not
-  // count if its own is lower.
+  // If the client has chosen its own W, a write that missed that W is uncertain. If that W is lower
+  // than the cluster's, missing the cluster's W does not matter.
   if (reply.has_lower_quorum) commit.are_writes_uncertain = false;
   if (reply.outcome == Outcome::uncertain) commit.are_writes_uncertain = true;
   const bool changes = access_of(request(i)) == coordinator::Access::change;

@@ -4,8 +4,8 @@
 
 namespace quorate::redis {
 
-// A reply may be several times as large as its keys, because small or compressed values take fewer
-// bytes in storage than in RESP.
+// Returns the size limit for the command's reply: eight times the stored size of the values that it
+// reads, but at least the fixed limit. Small or compressed values grow when written as RESP.
 size_t reply_bytes_with_keys(const CommandContext& context) {
   constexpr size_t kReplyBytesPerStoredByte = 8;
   storage::ShardStore& store = context.space.store();

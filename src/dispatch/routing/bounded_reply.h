@@ -14,16 +14,16 @@
 
 namespace quorate::redis {
 
-// The part of the limit that does not depend on the keys.
+// Returns the size up to which a reply is always allowed, however small the stored values are.
 inline size_t reply_bytes_without_keys(const ShardEnv& env) {
   constexpr size_t kLargestStringBytes = size_t{512} << 20, kFramingBytes = size_t{1} << 20;
   return std::max(reply_bytes_max(env), kLargestStringBytes) + kFramingBytes;
 }
 size_t reply_bytes_with_keys(const CommandContext& context);
 
-// Runs the command, and replaces an oversized reply with an error. The keys are measured only if
-// the reply exceeds the fixed limit, which is rare, and the read then runs again. Returns the size
-// that a refused reply had reached, or 0.
+// Runs the command. If it is a read of keys, an oversized reply is replaced with an error. A reply
+// above the fixed limit is built again, under a limit that depends on the size of the stored
+// values. Returns the size that a refused reply had reached, or 0.
 template <class Run>
 size_t write_bounded_reply(CommandContext& context, const Run& run) {
   OutputBuffer& out = context.reply.buffer();

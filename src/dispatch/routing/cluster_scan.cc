@@ -22,7 +22,7 @@ constexpr uint64_t kPageTimeoutUs = 5'000'000;
 constexpr uint64_t kScanTimeoutUs = 2 * kPageTimeoutUs;
 constexpr size_t kCursorArg = 1;
 
-// Returns the option's value, or else `value`. The handler of SCAN reports invalid options later.
+// Returns the number that follows the option `name`, or `value` if it is missing or invalid.
 uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
   for (size_t i = kScanOptionsBegin; i + 1 < args.size(); i += 2) {
     if (!same_name(args[i], name)) continue;
@@ -157,7 +157,7 @@ runtime::Result<ClusterScan::Next> ClusterScan::on_refusal(const runtime::Error&
   if (why.code == ErrorCode::unsettled && now_us() < unsettled_deadline_us_)
     deadline_us_ = now_us() + kScanTimeoutUs;
   if (now_us() + kSlotRetryUs <= deadline_us_) return Next::pause;
-  // If some runs have been scanned, return them as a page instead of failing.
+  // After the deadline, reply with the slot ranges scanned so far, if any, instead of failing.
   if (runs_ > 0) return Next::reply;
   return std::unexpected(why);
 }

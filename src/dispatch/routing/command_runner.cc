@@ -69,7 +69,7 @@ void CommandRunner::prepare_journal(const Request& request) {
 
 bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   const CommandSpec& spec = *request.spec;
-  // Never refuse a later part of a large value, because the command has begun to write.
+  // A large value is written in several pieces. Only the first is allowed to be refused.
   if (request.remote_keys != nullptr && request.remote_keys->is_continuation()) return false;
   const std::string& reason = store_.write_refusal();
   const auto too_long = [](const object::Key& key) {
@@ -92,7 +92,8 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   return true;
 }
 
-// During a speculation, the error is counted only if the speculation is not undone.
+// Counts an error reply in the statistics. While a script runs that may still be undone
+// (Speculation), the count is postponed, and dropped if the script is undone.
 void CommandRunner::count_error(std::vector<uint64_t>& by_command, const CommandSpec& spec,
                                 std::string_view text) {
   auto count = [&statistics = env_.statistics(), &by_command, &spec, text = std::string(text)] {

@@ -66,8 +66,8 @@ bool GatheredReply::add_elements(std::string_view part) {
   return true;
 }
 
-// Weighted reservoir sampling: a part replaces the pick with the probability of its weight among
-// all weights so far.
+// Merges one node's reply, a weight and a candidate, by weighted reservoir sampling: the candidate
+// replaces `picked_` with the probability weight / (sum of all weights so far).
 bool GatheredReply::add_pick(std::string_view part) {
   ReplyReader in(part);
   if (in.number('*') != 2) return false;

@@ -47,14 +47,16 @@ bool needs_no_data(const CommandSpec& spec) {
   return spec.keys.empty() && std::ranges::contains(kCodes, spec.code);
 }
 
-// CLIENT REPLY is excluded, because it would drop replies from the array that EXEC has announced.
+// Whether this is a command about the server or its clients that is allowed in a transaction.
+// CLIENT REPLY is not, because it would drop replies from the array that EXEC has announced.
 bool is_about_server(const CommandSpec& spec) {
   const bool about_keys = !spec.keys.empty() || spec.gather != Gather::none;
   return !about_keys && !needs_no_data(spec) && !spec.has(command_flag::kNoMulti) &&
          spec.group.subject != Subject::transaction && spec.code != CommandCode::client_reply;
 }
 
-// Protected commands are checked again here, because a client can send DYN.EXEC directly.
+// Whether enable-debug-command forbids the command for all clients. The commands inside a DYN.EXEC
+// need this check, because a client can send DYN.EXEC directly.
 bool is_disabled(const CommandSpec& spec, const EngineSettings& settings) {
   return spec.has(command_flag::kProtected) && !settings.debug_allowed &&
          !settings.debug_allowed_local;

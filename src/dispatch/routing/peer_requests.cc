@@ -20,7 +20,7 @@ namespace {
 constexpr size_t kKeptArgumentsMax = 1024;
 // Responses are sent early once they reach this size, so that flow control on the link sees them.
 constexpr size_t kCollectedBytesMax = size_t{64} << 10;
-// A run of this size takes no further batch, so that its prefetched keys fit into the CPU's cache.
+// A BatchRun of this size takes no further batch, so that its prefetched keys fit the CPU's cache.
 constexpr size_t kSharedRequests = 48;
 constexpr size_t kSharedBytes = size_t{8} * 1024;
 
@@ -37,9 +37,9 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
 constexpr std::string_view kMessagesDelayed =
     "-UNCERTAIN this node lacks the messages of the request, which may have taken effect\r\n";
 
-// If the sender's node has not yet delivered all Pub/Sub messages, the replies of scripts and EXECs
-// are withheld as -UNCERTAIN, so that they do not overtake their messages. That node then asks for
-// the receipt, which it gets only after the messages.
+// Writes the response to one forwarded batch. If the node `from` still lacks Pub/Sub messages, the
+// replies of scripts and EXECs become -UNCERTAIN, so that they do not overtake their messages. That
+// node then asks for the recorded replies (the receipt), and gets them after the messages.
 void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const object::NodeId& from,
                     object::ByteWriter out) {
   const size_t end = first + run.replies(batch);
@@ -177,7 +177,8 @@ void PeerRequests::add_batch(const std::shared_ptr<Call>& call, std::string_view
   run.on_ended(place.batch, [of = call, index] { of->owner.respond(of, index); });
 }
 
-// The size of a response is known only afterwards, and is inserted before it.
+// Appends the response of a batch that has ended to the call's responses. They are sent now if this
+// was the call's last batch or they have grown large, and otherwise by flush().
 void PeerRequests::respond(const std::shared_ptr<Call>& call, size_t index) {
   std::string& responses = call->responses;
   if (responses.empty()) responding_.push_back(call);

@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kShownBytesMax = 128;
 
-// Redis prints an argument as a C string, so it ends at the first zero byte.
+// Shortens an argument for an error text. As in Redis, it also ends at its first zero byte.
 std::string shown_part(std::string_view arg, size_t bytes_max) {
   return std::string(arg.substr(0, arg.find('\0')).substr(0, bytes_max));
 }
@@ -39,8 +39,8 @@ std::string unknown(const CommandTable& commands, Args args) {
          runtime::upper_case(container->name) + " HELP.";
 }
 
-// Whether a RESP2 subscriber may send the command. It could not tell the replies to other commands
-// from messages.
+// Whether a RESP2 client in Pub/Sub mode is allowed to send the command. Such a client could not
+// tell the replies to other commands from messages.
 bool is_for_subscribers(const CommandSpec& spec) {
   return spec.changes_subscriptions() || spec.code == CommandCode::ping ||
          spec.code == CommandCode::quit || spec.code == CommandCode::reset;

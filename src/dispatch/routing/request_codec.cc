@@ -118,7 +118,8 @@ object::Key key_of_keyless_script(const ShardEnv& env, Args args, uint16_t db) {
   return env.placement().key(args[0], db);
 }
 
-// The slots come from the sender, because this node may be at another stage of a colocation change.
+// If the sender has encoded the keys' slots, they replace those computed here, because this node
+// may be at another stage of a change of the colocation rules.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEnv& env,
                                             std::vector<std::string_view>& args,
                                             DecodedKeys& keys) {

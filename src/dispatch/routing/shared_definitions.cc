@@ -50,7 +50,7 @@ ptrdiff_t majority_of_acceptors(const cluster::ClusterView& view) {
   return std::ranges::count_if(view.members(), is_acceptor) / 2 + 1;
 }
 
-// If the cluster's writes need no majority, changes of definitions need none either.
+// Returns how many acceptors must agree: a majority, or 0 if the cluster's writes need no majority.
 ptrdiff_t needed_acceptors(const cluster::ClusterView& view) {
   return view.may_discard_writes() ? majority_of_acceptors(view) : 0;
 }
@@ -150,7 +150,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     });
   }
 
-  // A node reuses its last ballot, so that its own clients' changes do not preempt each other.
+  // Chooses the ballot to prepare. This node reuses its last one if that is still the highest and
+  // has version numbers left, so that its own clients' changes do not preempt each other.
   Records choose_ballot(const MemberList& members) {
     const Setting* const promise = members.setting(kBallotSetting);
     uint64_t highest = promise == nullptr ? 0 : promise->version;
@@ -167,7 +168,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     return {ballot_};
   }
 
-  // Computes the change, unless an earlier attempt has already written it: it must not apply twice.
+  // Returns the records for the accept phase, or none if this node has promised a higher ballot. If
+  // an earlier attempt's records are still the newest, they are reused, so `change_` applies once.
   Records compute_change(const MemberList& members) {
     is_displaced_ = has_promised_beyond(members, ballot_);
     if (is_displaced_) return {};
@@ -218,7 +220,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     step(ProposalPhase::accept, &Proposal::compute_change);
   }
 
-  // Waits at least as long as the failed attempt took, so that the rival proposer can finish.
+  // Starts another attempt after a random backoff, or fails if the deadline has passed. The backoff
+  // is at least as long as the failed attempt, so that the rival proposer can finish.
   void retry() {
     const uint64_t now_us = env_.loop().clock().monotonic_us();
     if (now_us >= deadline_us_) {
@@ -292,7 +295,7 @@ void serve_definitions(ShardEnv& env, ProposalRequest request,
   });
 }
 
-// The event omits the users' ACL rules, because those contain password hashes.
+// Logs an event for each changed ACL user. It omits the rules, which contain password hashes.
 void report_changed_users(const cluster::SharedTexts& changes, const std::string& sender) {
   for (const auto& [name, rules] : changes) {
     runtime::report_event({runtime::EventKind::configuration, runtime::Severity::notice,

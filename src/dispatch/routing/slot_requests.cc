@@ -99,15 +99,16 @@ Async<void> run_if_settled(DispatchEnv& env, const Request& request, OutputBuffe
 
 enum class Slots : uint8_t { any, settled };
 
-// The request is copied before the first suspension, so the caller need not keep its arguments.
+// Runs the request for `slots`, and passes the reply to `done` after the commit. The request is
+// copied before the first suspension, so the caller need not keep its arguments.
 Async<void> run_part(DispatchEnv& env, Request request, object::SlotSet slots, Slots required,
                      PartDone done) {
   const RequestCopies copies(request);
   request = copies.request(0);
   request.slots = &slots;
   OutputBuffer part;
-  // INFO (Gather::sums) does not wait until the slots are settled, because it must respond at once
-  // also while the cluster is in trouble.
+  // INFO (Gather::sums) skips the check that this node has all acknowledged changes of the slots,
+  // because it must respond at once even while the cluster is in trouble.
   if (required == Slots::settled && request.spec->gather != Gather::sums) {
     co_await run_if_settled(env, request, part);
   } else {

@@ -24,7 +24,7 @@ using Treatment = coordinator::Replicator::Treatment;
 
 // Applies and replicates the changes of the selected slots, and notifies blocked and tracking
 // clients. `origin` is Request::origin. REQUIRES: the keys are in memory, and no other command uses
-// them in this turn.
+// them in this pass of the event loop.
 runtime::Status commit_changes(DispatchEnv& env, const std::deque<object::OwnedChange>& changes,
                                uint64_t origin, Treatment treatment,
                                const std::function<bool(uint16_t slot)>& is_selected);
@@ -34,8 +34,8 @@ class ChangeApplier {
   ChangeApplier(DispatchEnv& env, TransactionChanges changes)
       : env_(env), slots_(std::move(changes)) {}
 
-  // Decodes the changes, after it has mapped the actors in their dots (node ID and epoch) to this
-  // shard's handles.
+  // Decodes the changes. It first gets this shard's local id for each writer (node ID and epoch)
+  // that their dots name.
   runtime::Async<runtime::Status> decode();
   // Loads a slot's keys from disk if the transaction flushes the slot but this replica has changes
   // that the flush has not seen. Those changes must survive the flush.
@@ -46,7 +46,7 @@ class ChangeApplier {
   // Calls commit_changes() for all changes.
   runtime::Status commit(uint64_t origin, Treatment treatment);
   // Applies the changes of the keys for which `is_locked` returns true, to this shard only and
-  // without replicating them. REQUIRES: as for commit(), for those keys.
+  // without replicating them. REQUIRES: those keys are in memory, and no other command uses them.
   void apply_as_replica(const std::function<bool(const object::Key&)>& is_locked);
 
  private:

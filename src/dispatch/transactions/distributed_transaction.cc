@@ -60,15 +60,15 @@ DistributedTransaction::DistributedTransaction(DispatchEnv& origin, Request requ
       any_keys_(any_keys),
       run_per_key_(std::move(run_per_key)),
       databases_(origin.databases()) {
-  request.has_scripts = false;  // The commands inherit the flags, and are no EXEC themselves.
+  request.has_scripts = false;  // This flag of an EXEC must not pass to its commands.
   request_ = RequestCopies(request);
 }
 
 Async<void> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
-  // A command that follows links to keys which it does not name (linked_keys.h) may lock any key
-  // from the start. A divisible one tries without that first, because its two-phase commit can undo
-  // the other parts if one part lacks a linked key.
+  // A command that follows links to keys which it does not name (linked_keys.h) sets `any_keys_` at
+  // once, in a cluster or if it names several keys. One from start_divisible() first tries without,
+  // because its two-phase commit can abort if a linked key is missing.
   const bool has_links = follows_links(request());
   if (has_links && !is_divisible() && (origin_.clustered() || request().keys.size() > 1))
     any_keys_ = true;

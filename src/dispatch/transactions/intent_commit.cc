@@ -35,9 +35,9 @@ std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except
   return slots;
 }
 
-// Chooses the participant that decides. It is the origin's own if a receipt is recorded. Otherwise
-// it is one with changes, preferably on this node, which saves a round trip. Returns null if no
-// branch has changes.
+// Chooses the participant that writes the commit record. With a `receipt_slot` it is `shard` of
+// this node. Otherwise it is a participant with changes, preferably on this node, which saves a
+// round trip. Returns null if there is no such participant.
 const Parcel* choose_decider(const CommitPlan& plan, unsigned shard) {
   const Parcel* decider = nullptr;
   for (const Parcel& branch : plan.branches) {
@@ -56,8 +56,8 @@ Async<bool> call_branches(DispatchEnv& origin, const CommitPlan& plan, const Par
   return call_participants(origin, std::move(requests));
 }
 
-// Repeats each request while its verdict is `advancing`. A participant responds at least once a
-// second while it writes a large value, so the usual timeout suffices.
+// Sends the requests in parallel, and repeats each while its verdict is `advancing`. A participant
+// responds every second while it writes a large value, so the usual timeout suffices.
 Async<std::vector<CommitVerdict>> verdicts_of(DispatchEnv& origin, const CommitRequests& requests) {
   std::vector<CommitVerdict> verdicts(requests.size(), CommitVerdict::advancing);
   while (std::ranges::contains(verdicts, CommitVerdict::advancing)) {
@@ -119,8 +119,8 @@ void forget_outcome(DispatchEnv& origin, const CommitRequest& request) {
   send_step(origin, request_to(leader_of_slot(origin, request.deciding_slot), request));
 }
 
-// Erases the outcome once all groups have the applied changes on disk. Until then a power cut can
-// bring a group's intents back, and the group must still find the outcome.
+// Erases the commit record once all groups have the applied changes on disk. Until then a power cut
+// can bring back a group's prepare records, and their recovery needs the commit record.
 Async<void> forget_when_synced(DispatchEnv& origin, CommitRequest request,
                                std::vector<uint16_t> groups) {
   co_await sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);

@@ -44,7 +44,7 @@ struct CommitRequest {
   storage::CommitId commit;
   uint16_t deciding_slot = 0;
   Locks locks = Locks::release;
-  // With `decide` these are all slots with changes, and otherwise those of the receiver.
+  // The receiver's slots to act on. With Kind::decide, all slots that the transaction changes.
   std::vector<uint16_t> slots = {};
   std::string effects = {};  // DecisionEffects, with `decide`
   std::vector<uint16_t> databases = {};
@@ -75,20 +75,20 @@ enum class CommitVerdict : uint8_t {
 StepRequest request_to(const Destination& to, const CommitRequest& request);
 CommitVerdict verdict_in(const StepResponse& response);
 
-// Runs all phases of the commit. Unless the result is `done`, the caller must end the branches,
-// which may still hold locks.
+// Runs all phases of two-phase commit. Unless the result is `done`, the caller must tell the
+// participants to release their locks.
 runtime::Async<TransactionParticipant::Outcome> commit_with_intents(DispatchEnv& origin,
                                                                     CommitPlan plan);
-// Sends the participants their requests in parallel, repeats those that are advancing, and returns
-// whether all are done.
+// Sends the participants their requests in parallel, repeats each while its verdict is `advancing`,
+// and returns whether all verdicts are `done`.
 using CommitRequests = std::vector<std::pair<Destination, CommitRequest>>;
 runtime::Async<bool> call_participants(DispatchEnv& origin, CommitRequests requests);
-// Asks the present leader of the deciding slot for the outcome, without retries. That aborts the
-// transaction if it has not committed.
+// Asks the present leader of `deciding_slot`, which stores the commit record, whether the
+// transaction has committed. If it has not, the question aborts it. There are no retries.
 runtime::Async<CommitVerdict> inquire_outcome(DispatchEnv& origin, storage::CommitId commit,
                                               uint16_t deciding_slot);
-// Makes the present leaders of the request's slots apply their intents. Returns the slots for which
-// that has failed.
+// Makes the present leaders of the request's slots apply the prepared changes of a committed
+// transaction. Returns the slots for which this has failed.
 runtime::Async<std::vector<uint16_t>> apply_intents(DispatchEnv& origin, CommitRequest request);
 
 }  // namespace quorate::redis

@@ -67,14 +67,14 @@ bool IntentParticipant::holds_locks(const BranchRef& branch) const {
          !branch->ended && !branch->locking && !branch->has_lost_term(terms());
 }
 
-// A majority suffices for prepared changes, because a later turn applies them and waits for W.
-// Unprepared changes are applied already, so they need W now.
+// Whether enough replicas have confirmed. A majority suffices if all changes are only prepared,
+// because applying them later waits for W. Changes that skipped the prepare phase need W now.
 bool IntentParticipant::suffices(Copies copies, const TransactionBranch& branch) {
   return copies >= (branch.has_unprepared_changes ? Copies::write_quorum : Copies::majority);
 }
 
-// Resets the branch after a commit, and erases the intents that only lock keys. An intent that
-// still has changes, because no request has named its slot, is left to IntentRecovery.
+// Resets the transaction's state after a commit, and unlocks its keys unless Locks::keep is set.
+// Prepare records without changes are erased, and any others are left to IntentRecovery.
 void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef& branch) {
   for (const uint16_t slot : std::exchange(branch->intent_slots, {})) {
     const auto intent = storage::Intent::decode(intents().find({slot, request.commit}));
@@ -88,8 +88,8 @@ void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef
   if (request.locks == Locks::release) env_.participant().end(request.commit.transaction);
 }
 
-// Waits until the current turn has committed in each of these terms. With `appendfsync always` it
-// also waits until this node's own journal is on disk.
+// Waits until the changes made so far have committed in each of these terms. With `appendfsync
+// always` it also waits until this node's own journal is on disk.
 Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<TermId> of) {
   const coordinator::Replicator& replicator = env_.shard_cluster()->replicator();
   const uint64_t timed_out = replicator.write_quorum().turns_timed_out();
@@ -114,8 +114,8 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
   co_return may_lack_copies ? Copies::majority : Copies::write_quorum;
 }
 
-// Waits until the turns of these terms have committed, and a majority has the request's records in
-// `slots` on disk. Both waits run in parallel.
+// Like commit_turns(), but in parallel it also waits until a majority of the replicas of `slots`
+// has the transaction's prepare or commit records on disk.
 Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitRequest& request,
                                                                    std::vector<TermId> of,
                                                                    std::vector<uint16_t> slots) {
@@ -188,9 +188,9 @@ bool IntentParticipant::prepare_flushes(const CommitRequest& request, Transactio
 
 // ---- prepare
 
-// Confirms that this node's term is still the latest in each slot of a read-only branch, by a lease
-// or by committing a turn. The transaction took all its locks before it sent this request. So if
-// every participant confirms, all locks were valid at the same time.
+// Confirms that this node still leads each slot that a read-only transaction has locked here, by a
+// lease or by a round of replication. The transaction took all its locks before it sent this
+// request. So if every participant confirms, all locks were valid at the same time.
 Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
   const BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || !branch->prepared.empty()) co_return CommitVerdict::aborted;
@@ -224,15 +224,16 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
       !env_.shard_cluster()->admission().rely_on(branch->slots)) {
     co_return false;
   }
-  // Refuse if this branch has the deciding slot but was not asked to decide, which means that the
-  // slot has changed its leader. An intent in that slot would be mistaken for the outcome.
+  // Refuse if this participant has locked a key in the slot of the commit record, but was not asked
+  // to write that record. The slot has then changed its leader, and a prepare record in it would be
+  // mistaken for the commit record.
   if (!deciding && std::ranges::count(branch->slots, request.deciding_slot) != 0) co_return false;
   branch->committing_round = request.commit.round;
   if (!write_intents(request, *branch, deciding)) co_return false;
   std::vector<TermId> others = branch->terms;
-  // The deciding group normally need not commit a turn before the decision. It must if the branch
-  // has large values, or if the cluster's writes are loose. An election could not discard the
-  // decision while its keys had uncommitted loose changes.
+  // Do not wait for replication in the group that will store the commit record, unless there are
+  // large values or W is no majority. In the latter case the keys may have uncommitted changes that
+  // no election discards, and so an election could not discard the transaction's changes either.
   if (deciding && branch->spills.empty() && env_.shard_cluster()->view()->has_strict_writes()) {
     std::erase(others, *deciding);
   }
@@ -252,9 +253,10 @@ bool IntentParticipant::join_terms(TransactionBranch& branch) {
                              [](const object::OwnedChange& of) { return of.change.slot; });
 }
 
-// Writes an intent for each slot outside the deciding group. The intents also lock the keys that
-// were only read. Otherwise a failover could release such a key, and a client could overwrite it
-// and then still read an old value of the deciding group at a replica, which is not serializable.
+// Writes a prepare record (intent) for each locked slot that is not in the term `deciding`. The
+// records also lock the keys that were only read. Without that a failover could release such a key,
+// and a client could overwrite it and then still read, at a replica, an old value of a key that the
+// transaction has changed. That is not serializable.
 bool IntentParticipant::write_intents(const CommitRequest& request, TransactionBranch& branch,
                                       const std::optional<TermId>& deciding) {
   const auto needs_intent = [&](uint16_t slot) { return terms().term_of(slot) != deciding; };
@@ -351,9 +353,9 @@ std::optional<std::vector<coordinator::TermId>> IntentParticipant::terms_of(
   return all;
 }
 
-// Only one request at a time applies a commit. A second one would replicate the same loose changes
-// again, and that turn could still be uncommitted when the keys are unlocked. It would then keep an
-// election from discarding the next changes of those keys.
+// Calls apply_once(), unless another request is already applying this commit. A second call would
+// replicate the changes again as Treatment::loose. If they were still uncommitted when the keys are
+// unlocked, an election could not discard the next changes of those keys.
 Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
   const storage::CommitId commit = request.commit;
   if (!applying_.insert(commit).second) {
@@ -373,9 +375,8 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   BranchRef branch = env_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
   runtime::Status status;
-  // The branch's own changes are used if it has prepared all requested slots and no flush.
-  // Otherwise the changes come from the intents, which this node may have taken over from another
-  // participant.
+  // Use the changes in memory if this participant has prepared all requested slots and no flush.
+  // Otherwise read them from the prepare records, which may come from an earlier leader.
   if (branch != nullptr && !branch->prepared.has_flushed() &&
       std::ranges::includes(branch->intent_slots, request.slots)) {
     status = apply_prepared(request, *branch);
@@ -401,8 +402,9 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   co_return copies == Copies::write_quorum ? CommitVerdict::done : CommitVerdict::unknown;
 }
 
-// The changes are applied as loose ones, so that no election discards them. The next leader could
-// not apply them again, because their dots would already count as seen.
+// Applies the changes in memory, for the requested slots that still have a prepare record. With
+// Treatment::loose no election discards them. The next leader could not apply them again, because
+// their dots would already count as seen.
 runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
                                                   const TransactionBranch& branch) {
   object::SlotSet slots;
@@ -413,8 +415,8 @@ runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
                         [&](uint16_t slot) { return slots.contains(slot); });
 }
 
-// Applies the changes that are stored in the intents. This node need not have the earlier changes
-// of the keys yet, because changes merge in any order.
+// Applies the changes that are stored in the prepare records of the request's slots. This node need
+// not have the earlier changes of the keys yet, because changes merge in any order.
 Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   TransactionChanges changes;
   for (const uint16_t slot : request.slots) {
@@ -442,8 +444,8 @@ Async<CommitVerdict> IntentParticipant::forget(CommitRequest request) {
 
 // ---- inquire
 
-// Reports the outcome. If there is none yet, it ends the branch, so that the transaction can never
-// commit.
+// Reports whether the transaction has committed. If there is no commit record, it aborts the
+// transaction on this shard, so that no such record can be written later.
 Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
   const std::vector<uint16_t> slots(1, request.deciding_slot);
   const std::optional<std::vector<TermId>> served = terms_of(slots);

@@ -39,14 +39,15 @@ class IntentParticipant {
 
   runtime::Async<void> serve(object::NodeId from, CommitRequest request,
                              TransactionParticipant::Done done);
-  // REQUIRES: the transaction has committed, and the request's slots are of this shard.
+  // Applies the prepared changes in the request's slots, and erases their prepare records.
+  // REQUIRES: the transaction has committed, and the slots are of this shard.
   runtime::Async<CommitVerdict> apply(CommitRequest request);
   SpillApplier& spills() { return spills_; }
 
  private:
   using TermId = coordinator::TermId;
   using BranchRef = std::shared_ptr<TransactionBranch>;
-  // How many replicas have stored the awaited turns.
+  // How many replicas have stored the changes that commit_turns() has waited for.
   enum class Copies : uint8_t { too_few, majority, write_quorum };
 
   coordinator::Terms& terms() const { return env_.shard_cluster()->terms(); }
@@ -76,7 +77,8 @@ class IntentParticipant {
   runtime::Status commit_decision(const CommitRequest& request, const TransactionBranch& branch);
   runtime::Async<runtime::Status> apply_orphans(CommitRequest request);
   runtime::Status apply_prepared(const CommitRequest& request, const TransactionBranch& branch);
-  // Returns nothing unless this node serves a term for each of the slots.
+  // Returns this node's terms as the leader of the slots, or nothing if it does not lead them all.
+  // The list is empty in a cluster without elections.
   std::optional<std::vector<TermId>> terms_of(const std::vector<uint16_t>& slots) const;
   bool has_intent(uint16_t slot, const storage::CommitId& commit) const;
   runtime::Async<CommitVerdict> inquire(CommitRequest request);

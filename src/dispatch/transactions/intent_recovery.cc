@@ -12,7 +12,8 @@
 namespace quorate::redis {
 namespace {
 
-// A replica that does not lead the slot asks about an intent after this long.
+// A replica that does not lead the slot of a prepare record waits this long before it asks whether
+// the transaction has committed.
 constexpr uint64_t kForgottenIntentUs = 5'000'000;
 
 }  // namespace
@@ -95,9 +96,9 @@ void IntentRecovery::check() {
   for (const storage::RecordId& owner : abandoned) env_.coroutines().start(abandon(owner));
 }
 
-// Asks for the outcome, and then completes the commit or erases its records. A committed
-// transaction also reads as `aborted` once its outcome is erased. Erasing is right then too,
-// because all its intents were applied before that.
+// Asks whether the transaction has committed, and then completes it or erases its records. A
+// committed transaction also reads as `aborted` once its commit record is erased. Erasing is right
+// then too, because all its changes were applied before that.
 runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
   const CommitVerdict verdict = co_await inquire_outcome(env_, commit, deciding_slot);
   if (verdict == CommitVerdict::aborted) {
@@ -108,9 +109,9 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
   if (const auto at = commits_.find(commit); at != commits_.end()) at->second.is_resolving = false;
 }
 
-// Applies the intents of the slots that this node leads, or all of them if it has become a lone
-// node. After kOutcomeKeptUs the leader of the deciding slot also has the other groups apply
-// theirs, and erases the outcome.
+// Applies a committed transaction's prepared changes in the slots that this node leads, or in all
+// slots if there are no elections. After kOutcomeKeptUs the leader of `deciding_slot` also has the
+// other groups apply their changes, and then erases the commit record.
 runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
   coordinator::ShardCluster& cluster = *env_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};

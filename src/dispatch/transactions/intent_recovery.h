@@ -32,10 +32,11 @@ class IntentRecovery {
   IntentRecovery(DispatchEnv& env, IntentParticipant& participant)
       : env_(env), participant_(participant) {}
 
-  // Starts the recovery of each record that has waited long enough. Call it regularly while there
-  // are records.
+  // Starts the recovery of each transaction whose prepare or commit records have been left over for
+  // long enough. Call it regularly while the shard has such records.
   void check();
-  // Whether a slot that this node leads has an orphan.
+  // Whether a slot that this node leads has a prepare record, or the record of a partly restored
+  // key, whose transaction no longer runs on this shard.
   bool has_orphans() const;
 
  private:
@@ -47,7 +48,7 @@ class IntentRecovery {
   const storage::IntentTable& intents() const;
   bool leads(uint16_t slot) const;
   bool has_branch(const storage::CommitId& commit) const;
-  // Returns the intents and the outcome of the commit.
+  // Returns the ids of this shard's prepare records and commit record for the commit.
   std::vector<storage::RecordId> records_of(const storage::CommitId& commit) const;
   bool is_abandoned(const storage::RecordId& owner) const;
   runtime::Async<void> abandon(storage::RecordId owner);

@@ -19,8 +19,8 @@ namespace {
 
 using runtime::Async;
 
-// SCAN adds a changed key to its first page also if the committed version expires within this time,
-// because that version may be gone before the scan reaches it.
+// The assumed duration of a SCAN. If the transaction has changed a key whose committed version
+// expires within this time, the key goes on the first page, because the scan might miss it later.
 constexpr uint64_t kScanDurationMs = 5000;
 
 // The keys that KEYS or SCAN asks for.
@@ -29,7 +29,7 @@ struct KeyFilter {
   std::optional<std::string_view> type = {};
   std::optional<int64_t> slot = {};
 
-  // REQUIRES: the command has accepted these options.
+  // Parses the options of SCAN. REQUIRES: the command has already checked their syntax.
   static KeyFilter of_scan(Args options) {
     KeyFilter filter;
     for (size_t at = 0; at + 1 < options.size(); at += 2) {
@@ -148,9 +148,9 @@ class KeyspaceRead {
     reply_.integer(count);
   }
 
-  // The keys that the transaction has created are all added to the first page, because the scan may
-  // go on after the transaction has ended. A scan that began before they existed need not return
-  // them.
+  // Writes a page of SCAN without the keys that the transaction has removed. The keys that it has
+  // created are all added to the first page, because the scan may go on after the transaction has
+  // ended. A scan that began before they existed need not return them.
   void amend_page(std::string_view reply) {
     const KeyFilter filter = KeyFilter::of_scan(request_.args.subspan(2));
     const ScanPage page = ScanPage::parse(reply).value_or(ScanPage());

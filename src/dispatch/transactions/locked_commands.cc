@@ -166,8 +166,9 @@ Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
   co_return true;
 }
 
-// Each shard runs its batches in the order in which it receives them, so commands are pipelined.
-// Only a command that needs keys of several shards, or runs at the origin, waits for replies.
+// Runs all commands. They are pipelined, because each shard runs its batches in the order of their
+// arrival. A command waits for replies only if it needs keys of several shards, transfers a value,
+// follows links to other keys, or goes through run_at_origin().
 Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
   for (size_t i = 0; i < commands_.size(); ++i) {
     Request& command = commands_[i];
@@ -249,9 +250,9 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
 }
 
 // Lets a flush, a search or a query see the transaction's earlier changes, and returns false if the
-// transaction has aborted. A flush joins the commit, and a time series query reads the prepared
-// changes. A search index has only committed keys. So the transaction commits now if it will write
-// nothing more, and otherwise the search checks that its keys are unchanged.
+// transaction has aborted. It commits those changes now if commits_once() is false, or if this is
+// an EXEC without later writes and the command is no flush. If not, a flush joins the final commit,
+// a time series query reads the prepared changes, and a search checks that its keys are unchanged.
 Async<bool> LockedCommands::show_changes_to(const Request& command) {
   const CommandSpec& spec = *command.spec;
   if (spec.locks_matches) co_return true;  // If it must commit, it first locks its matches.
@@ -321,8 +322,8 @@ bool LockedCommands::is_last_use_of_target(const Request& command) const {
   });
 }
 
-// Runs a command on one shard, with copies of the keys that are elsewhere. A large value takes one
-// pass of the loop for each piece. Without TransactionCoordinator::commits_once(), the pieces take
+// Runs a command on one shard, with copies of the keys that are elsewhere. A large value is copied
+// in pieces, one in each iteration. Without TransactionCoordinator::commits_once(), the pieces take
 // effect at once and cannot be undone, so the earlier commands commit before them.
 Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
   Request command = commands_[index];

@@ -16,15 +16,16 @@
 
 namespace quorate::redis {
 
-// `may_abort` is false after an effect that cannot be undone. The changes are then delivered even
-// if their slots have new leaders. After `refused` the caller must release the participants' locks.
-// After `uncertain` the delivery may still be going on.
+// Commits by sending each leader its changes, without prepare records. Pass `may_abort` = false
+// after an effect that cannot be undone: the changes are then delivered even if their slots have
+// new leaders. After `refused` the caller must release the participants' locks. After `uncertain`
+// the delivery may still be going on.
 runtime::Async<TransactionParticipant::Outcome> commit_loosely(DispatchEnv& origin, CommitPlan plan,
                                                                bool may_abort);
 
 // This is called once: when all changes are applied, or when a participant still refuses them after
-// five seconds, in which case the delivery continues. `uncertain` means that they may not be on
-// enough nodes yet.
+// five seconds, in which case the delivery continues. `uncertain` means that the changes are
+// possibly not on enough nodes yet.
 using ChangesApplied = std::move_only_function<void(bool uncertain)>;
 // Makes the present leaders of the slots apply the changes of a committed transaction.
 void deliver_changes(DispatchEnv& origin, uint64_t transaction_id, TransactionChanges changes,

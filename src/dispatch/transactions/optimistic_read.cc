@@ -97,7 +97,7 @@ class OptimisticRead {
     co_return result;
   }
 
-  // `except` is a key that is left out, or null.
+  // Reads or validates all keys but `except`, on all their shards in parallel.
   Async<ReadResult> run_round(Round round, const KeyRead* except = nullptr) {
     std::vector<VersionedReads> shards(origin_.shards(), {request(), round == Round::validate});
     for (KeyRead& key : keys_) {

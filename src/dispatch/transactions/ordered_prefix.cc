@@ -13,7 +13,7 @@
 
 namespace quorate::redis {
 
-// A reply that is too large counts too, because all replies of a transaction share one size limit.
+// The error kReplyTooLarge is retried too, because the requests of a batch share one size limit.
 bool needs_own_routing(const Request& request, std::string_view reply) {
   return asks_for_retry(code_in_reply(reply)) || lacks_links(request, reply) ||
          (reply.starts_with('-') && reply.substr(1).starts_with(kReplyTooLarge));
@@ -31,9 +31,9 @@ bool may_join_read_prefix(const Request& request) {
          !follows_links(request);
 }
 
-// The prefix ends with the first key whose version has changed. The first reply was true in the
-// first round, those with unchanged versions between the two rounds, and the changed key's new
-// reply in the second round. So the reads appear to have run in the order of their requests.
+// Reads all keys, validates all but the first, and returns the replies up to and including the
+// first key that has changed. The first reply was true in the first round, the unchanged ones
+// between the rounds, and the changed key's in the second. So the reads appear to run in order.
 PrefixReplies read_prefix(DispatchEnv& origin, std::span<const Request> requests) {
   std::vector<KeyRead> keys;
   keys.reserve(requests.size());

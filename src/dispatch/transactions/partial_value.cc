@@ -26,7 +26,8 @@ void write_partial_value_record(ShardEnv& env, const storage::RecordId& id,
 
 }  // namespace
 
-// Each piece writes the marker key again, because an eviction may have removed it.
+// A hidden marker key exists while the value is incomplete. Each piece but the last writes the
+// marker again, because an eviction may have removed it.
 void track_partial_value(ShardEnv& env, BatchRun& run, uint64_t transaction_id) {
   if (is_error(run.reply(0)) || env.cluster().view().data_format() < cluster::kTransactionFormat)
     return;

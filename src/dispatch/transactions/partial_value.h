@@ -18,6 +18,7 @@
 
 namespace quorate::redis {
 
+// Records whether the key that `run` restores is still incomplete, so that recovery can remove it.
 // Call it right after `run` has written a piece of the key or removed the key, so that both
 // replicate together. REQUIRES: the transaction has locked the key, and the shard has a
 // ShardCluster.

@@ -105,7 +105,7 @@ std::string list_prepared_keys(DispatchEnv& env, std::string_view bytes) {
     list(object::Key::in_slot(change.slot, change.key, change.db, env.hash_seed()));
   }
   for (const ValueSpill& spill : branch->spills)
-    list(spill.key());  // Its changes are not recorded.
+    list(spill.key());  // The changes of a large value are not in `prepared.all()`.
   KeysResponse response{end, end < changes};
   branch->prepared.begin();
   for (const auto& [key, committed] : keys) {

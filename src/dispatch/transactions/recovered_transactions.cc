@@ -51,7 +51,8 @@ void RecoveredTransactions::complete() {
   count_applied();
 }
 
-// The record is kept until the delivery is certain, so that another restart repeats it.
+// Completes or drops the transaction of one commit record. The record is erased only when all its
+// changes are certainly delivered, so that another restart repeats the delivery.
 runtime::Async<void> RecoveredTransactions::complete_one(uint64_t transaction_id) {
   storage::CommitRecords& saved = env_.store().commit_records();
   const storage::CommitRecord record = saved.all().at(transaction_id);
@@ -108,7 +109,7 @@ runtime::Async<void> RecoveredTransactions::apply_here(TransactionChanges change
   }
 }
 
-// The shard takes part in elections again once its keys have the changes of all records.
+// Counts one commit record as applied. After the last, the shard takes part in elections again.
 void RecoveredTransactions::count_applied() {
   if (--unapplied_ == 0) env_.store().commit_records().end_recovery();
 }

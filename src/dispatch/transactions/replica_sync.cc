@@ -73,8 +73,8 @@ runtime::Async<void> sync_replicas(DispatchEnv& env, storage::CommitId commit,
   }
 }
 
-// It first waits briefly for the record, because the request may arrive before the record has been
-// replicated to this node.
+// If the request names a slot, this waits briefly for the transaction's prepare or commit record
+// before the fsync, because the request may overtake the replication of that record.
 runtime::Async<CommitVerdict> sync_own_journal(ShardEnv& env, CommitRequest request) {
   const storage::IntentTable& intents = env.store().elections().intents();
   const storage::RecordId id{request.deciding_slot, request.commit};

@@ -17,8 +17,8 @@
 
 namespace quorate::redis {
 
-// Whether commits need these fsyncs, because the journal is on disk but not synced for every write,
-// and whether all members support them.
+// Whether a commit across groups must fsync between its phases: the journal is on disk but is not
+// synced for every write, and all members support the sync request.
 bool may_need_syncs(ShardEnv& env);
 // Returns the first of the slots in each group.
 std::vector<uint16_t> one_slot_per_group(ShardEnv& env, std::span<const uint16_t> slots);
@@ -30,9 +30,9 @@ enum class SyncedBy : uint8_t {
   // before.
   all_replicas,
 };
-// Waits until the slots' replicas have synced as `wanted` says. It never fails: if too few replicas
-// confirm the record, it ends once all have responded or timed out. These include the leader, which
-// has the record.
+// Waits until the slots' replicas have synced their journals as `wanted` says. It never fails: if
+// too few confirm the transaction's record, it ends once every replica has responded or timed out.
+// The leader, which has the record, is one of those replicas.
 runtime::Async<void> sync_replicas(DispatchEnv& env, storage::CommitId commit,
                                    std::vector<uint16_t> slots, SyncedBy wanted);
 // Syncs this replica's journal for sync_replicas(). The verdict is `done` if that journal has the

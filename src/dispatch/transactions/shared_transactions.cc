@@ -20,8 +20,8 @@ using KeyIds = boost::unordered_flat_set<uint64_t>;
 constexpr size_t kPartKeysMax = 128, kPartBytesMax = size_t{32} << 10;
 constexpr size_t kSharedKeysMax = 512;
 constexpr size_t kConsideredPartsMax = 512;
-// New parts are delayed for batching only while at least kBusyParts run or are expected, and only
-// until kFullParts are waiting.
+// A client's transaction (a Part) is delayed for batching only while at least kBusyParts others run
+// or are expected, and only until kFullParts are waiting.
 constexpr size_t kBusyParts = 4, kFullParts = 64;
 constexpr uint64_t kWaitForEndUs = 10'000, kWaitForClientsUs = 2'000;
 
@@ -35,12 +35,12 @@ bool is_self_contained(const Request& command) {
 }  // namespace
 
 struct SharedTransactions::Part {
-  // What the part does once the shared transaction has tried to lock the keys.
+  // What this client's transaction does once the shared transaction has tried to lock the keys.
   enum class Next : uint8_t { run, wait, run_alone };
 
-  // Returns the worst lock state of the part's keys, which decides whether it can run. A key with
-  // blocked clients counts as locked unless it is in `used`, because an earlier part uses it. A
-  // prefix is instead cut before its first key that is not locked.
+  // Returns the worst LockState of `keys`, which decides whether `commands` can run. A key with
+  // blocked clients counts as locked unless an earlier Part has put it into `used`. With
+  // `is_prefix`, `commands` is instead truncated before the first key that is not locked.
   LockState fit(const TransactionCoordinator::LockStates& states, KeyIds& used) {
     LockState worst = LockState::locked;
     for (size_t i = 0; i < keys.size(); ++i) {
@@ -77,9 +77,9 @@ struct SharedTransactions::Shared {
   std::shared_ptr<ReplyBudget> budget;  // It is null unless there is only one part.
 };
 
-// Nothing is shared while keyspace events for commands are on. A participant reports the events of
-// all its commands together, so those of two parts would interleave. Events of expiry and eviction
-// do not matter, because they belong to no command.
+// Whether the request is a small write that can share a transaction with other clients. None can
+// while keyspace events for commands are on, because the events of two clients' transactions would
+// interleave. Events of expiry and eviction do not matter, because they belong to no command.
 bool SharedTransactions::may_share(const Request& request) const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   const bool has_events =
@@ -109,9 +109,9 @@ Async<SharedTransactions::Reply> SharedTransactions::run(const Request& request)
   co_return std::string(TransactionCoordinator::reply_after(part.outcome, reply));
 }
 
-// All running prefixes together may fill only a sixteenth of a replica's queue, because a
-// transaction's prepare records bypass flow control. A prefix with a reply budget or CLIENT
-// TRACKING runs unshared, because a transaction has only one budget and one Request::origin.
+// Runs as many of a pipeline's first requests as fit. All running calls together get a sixteenth of
+// a replica's queue, because prepare records bypass flow control. With a reply budget or CLIENT
+// TRACKING the transaction is not shared, because it has only one budget and one Request::origin.
 PrefixReplies SharedTransactions::run_prefix(std::span<const Request> requests,
                                              std::shared_ptr<ReplyBudget> budget) {
   std::vector<object::Key> keys;
@@ -147,8 +147,8 @@ PrefixReplies SharedTransactions::run_prefix(std::span<const Request> requests,
 
 // ---- choosing the parts
 
-// Returns how long to collect further parts. Under load, new parts wait until the running ones have
-// ended, and then briefly for the next requests of those clients.
+// Returns how long to collect further clients' transactions into the next batch. Under load it
+// waits for the running ones to end, and then briefly for the next requests of their clients.
 uint64_t SharedTransactions::gathering_us() const {
   if (waiting_.size() >= kFullParts) return 0;
   if (running_parts_ >= kBusyParts) return kWaitForEndUs;
@@ -175,7 +175,8 @@ Async<void> SharedTransactions::start_after(uint64_t delay_us) {
   start_waiting_parts();
 }
 
-// No part overtakes an earlier one with the same key, so none starves.
+// Groups the waiting clients' transactions into at most two shared ones, and starts those. None
+// overtakes an earlier one with the same key, so none starves.
 void SharedTransactions::start_waiting_parts() {
   std::array next{std::make_unique<Shared>(), std::make_unique<Shared>()};
   KeyIds awaited;
@@ -204,7 +205,8 @@ void SharedTransactions::start_waiting_parts() {
   if (is_full) schedule(0);
 }
 
-// Returns null if the part must wait for a shared transaction that has one of its keys.
+// Chooses which of the two new shared transactions `part` joins. Returns null if it must wait,
+// because a different shared transaction has one of its keys.
 SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shared& optimistic,
                                                           Shared& contended) const {
   Shared* place = part.is_contended ? &contended : nullptr;
@@ -230,9 +232,9 @@ Async<void> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
   end(*shared);
 }
 
-// Locks the keys, and decides for each part whether it runs, waits or runs alone. Of the parts that
-// use a key with blocked clients only the first runs, because those clients must be served before
-// the next.
+// Locks the keys, and decides for each client's transaction (Part) whether it runs now, waits or
+// runs alone. Of those that use a key with blocked clients only the first runs, because the blocked
+// clients must be served before the next. Returns false if none can run.
 Async<bool> SharedTransactions::lock(Shared& shared) {
   const bool waits_for_locks = shared.parts.front()->is_contended;
   if (!origin_.shard_cluster()->view()->may_discard_writes()) co_return false;
@@ -258,9 +260,9 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
   co_return true;
 }
 
-// The shared transaction aborts, and each part runs again alone, in three cases: a command such as
-// MSET fails for one key and so must change none, the replies together exceed the limit for one, or
-// a request of a prefix needs_own_routing().
+// Runs the commands of `shared.running`, and commits them together. It aborts, and each client's
+// requests run again alone, in three cases: a command outside EXEC, such as MSET, fails for a key,
+// the replies together exceed the limit for one reply, or a pipelined request needs_own_routing().
 Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   size_t count = 0;
   for (const Part* const part : shared.running) count += part->commands.size();
@@ -291,7 +293,8 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   for (Part* const part : shared.running) part->outcome = outcome;
 }
 
-// Queues the parts that must wait again, and resumes the others, which destroys them.
+// Ends a shared transaction. Each Part that must wait for a key is queued again. The coroutines of
+// the others are resumed, which destroys those Part objects.
 void SharedTransactions::end(const Shared& shared) {
   for (const object::Key& key : shared.keys) {
     const auto user = users_.find(key.id());

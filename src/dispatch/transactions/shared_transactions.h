@@ -30,9 +30,9 @@ class SharedTransactions {
 
   explicit SharedTransactions(DispatchEnv& origin) : origin_(origin) {}
 
-  // Returns the reply, or nothing if the request has had no effect and must run as a transaction of
-  // its own. REQUIRES: the request stays valid until the coroutine ends, and
-  // ShardEnv::coroutines() owns the caller.
+  // Runs the request in one transaction with those of other clients. Returns the reply, or nothing
+  // if the request has had no effect and must run as a transaction of its own. REQUIRES: the
+  // request stays valid until the coroutine ends, and ShardEnv::coroutines() owns the caller.
   runtime::Async<Reply> run(const Request& request);
   // See commit_prefix().
   PrefixReplies run_prefix(std::span<const Request> requests, std::shared_ptr<ReplyBudget> budget);
@@ -54,7 +54,7 @@ class SharedTransactions {
 
   DispatchEnv& origin_;
   std::deque<Part*> waiting_;
-  boost::unordered_flat_map<uint64_t, Shared*> users_;  // by Key::id()
+  boost::unordered_flat_map<uint64_t, Shared*> users_;  // which one uses each Key::id()
   size_t prefix_bytes_ = 0;  // of the requests of all prefixes that have not ended
   size_t running_parts_ = 0, expected_parts_ = 0;
   uint64_t starts_ = 0;                       // counts the calls of start_waiting_parts()

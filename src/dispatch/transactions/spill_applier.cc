@@ -45,8 +45,8 @@ object::Key SpillApplier::key_of(uint16_t slot, uint16_t db, std::string_view na
   return object::Key::in_slot(slot, name, db, env_.hash_seed());
 }
 
-// This node must lead the slot, unless there are no elections, as on a node that has become a lone
-// one.
+// Whether this node can write to the slot: its store accepts writes, and either it leads the slot
+// or the cluster has no elections.
 bool SpillApplier::may_change(uint16_t slot) const {
   return env_.store().write_refusal().empty() &&
          (terms().term_of(slot) || !env_.shard_cluster()->view()->has_elections());
@@ -88,7 +88,8 @@ Async<CommitVerdict> SpillApplier::apply(storage::RecordId intent) {
   co_return verdict;
 }
 
-// The writes of other clients queue behind a piece, so only one is in flight at a time.
+// Copies pieces from `spill` to `target` for up to kApplySliceUs. Each piece commits before the
+// next is sent, because the writes of other clients queue behind it.
 Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::Key spill,
                                               object::Key target) {
   for (const object::Key& key : {spill, target}) {
@@ -137,8 +138,8 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
   return !is_last;
 }
 
-// The keys are loaded synchronously, so that no client of a lone node sees the partial value first.
-// A locked key is left alone, because on a lone node only the lock shows that its restore goes on.
+// Both keys are loaded synchronously, so that no client of a lone node sees the partly restored
+// value first. A locked `key` is not removed, because its restore may still be running.
 bool SpillApplier::remove_partial_value(const object::Key& marker, const object::Key& key) {
   storage::ShardStore& store = env_.store();
   if (env_.scheduler().lock_table().kept(key) || !store.load_blocking(marker)) return false;

@@ -29,16 +29,16 @@ class SpillApplier {
   // REQUIRES: the shard has a cluster, and outlives this object.
   explicit SpillApplier(DispatchEnv& env) : env_(env) {}
 
-  // Returns the ids of the commit's spill intents in these slots.
+  // Returns the ids of the commit's prepare records for large values in these slots.
   std::vector<storage::RecordId> intents_of(const storage::CommitId& commit,
                                             const std::vector<uint16_t>& slots) const;
-  // Adds pieces to the target for about a second. The verdict is `advancing` if pieces remain, and
-  // `done` if the value is whole and its records are erased. REQUIRES: the transaction has
-  // committed, and no other call for it is running.
+  // Copies pieces of a large value from its hidden key to its real key, for about a second. The
+  // verdict is `advancing` if pieces remain, and `done` if the value is whole and its records are
+  // erased. REQUIRES: the transaction has committed, and no other call for it is running.
   runtime::Async<CommitVerdict> apply(storage::RecordId intent);
-  // Removes the spill key that the record `owner` names, and erases the record once the key is gone
-  // on this replica. It does the same for a marker key and its partial value (partial_value.h).
-  // REQUIRES: the transaction no longer runs on this shard, and has no intent for the value.
+  // Cleans up after an aborted transaction: removes the hidden key that the record `owner` names,
+  // and any partly restored key (partial_value.h), and then erases the record. REQUIRES: the
+  // transaction no longer runs on this shard, and has no prepare record for the value.
   runtime::Async<void> abandon(storage::RecordId owner);
 
  private:
@@ -61,9 +61,10 @@ class SpillApplier {
   runtime::Async<bool> load(object::Key key);
   runtime::Async<CommitVerdict> add_pieces(storage::RecordId intent, object::Key spill,
                                            object::Key target);
-  // Removes the key if its marker exists. Returns false if the caller must try again later.
+  // Removes `key` if `marker` exists, which shows that `key` was only partly restored. Returns
+  // false if the caller must try again later.
   bool remove_partial_value(const object::Key& marker, const object::Key& key);
-  // Returns whether pieces remain.
+  // Copies piece `number` from `spill` to `target`, and returns whether pieces remain.
   bool add_piece(uint64_t number, const object::Key& spill, const object::Key& target);
   runtime::Async<bool> commit_turn(uint16_t slot);
 

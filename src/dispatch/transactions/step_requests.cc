@@ -27,9 +27,9 @@ StepResponse decode_step_response(cluster::PeerCalls::Response bytes) {
           .has_messages = (first & Participant::kHasMessages) != 0};
 }
 
-// Each shard has its own link to the same shard of another node, so the step travels through the
-// local shard with the participant's number. That shard owns objects of the origin only through
-// `responded`, which is posted back to the origin.
+// Sends the request through the local shard with the participant's shard number, because each shard
+// has a link only to the same shard of another node. `responded` is posted back to `origin`, so the
+// objects that it owns are used only on that thread.
 void dispatch_step(DispatchEnv& origin, StepRequest request,
                    std::move_only_function<void(StepResponse)> responded) {
   auto respond = [&loop = origin.loop(),

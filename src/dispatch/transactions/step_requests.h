@@ -24,8 +24,8 @@ struct StepRequest {
 };
 using StepResponse = TransactionParticipant::Response;
 
-// The coroutine resumes on the thread of `origin`, in a task of its own. A request that cannot be
-// delivered counts as refused.
+// Sends the request and returns its response. The coroutine resumes on the thread of `origin`, in a
+// task of its own. A request that cannot be delivered counts as refused.
 runtime::Async<StepResponse> call_step(DispatchEnv& origin, StepRequest request);
 // Sends the request, and ignores its response.
 void send_step(DispatchEnv& origin, StepRequest request);

@@ -32,12 +32,12 @@ struct TransactionBranch {
 
   bool has_locked(const object::Key& key) const { return keys.contains(key.id()); }
   // Returns the changes that were prepared since the last call, for the transaction coordinator.
-  // With intents it needs only their slots.
+  // With Protocol::intents only their slots are returned, and the changes stay here.
   std::vector<coordinator::SlotChanges> take_new_changes() {
     return protocol == Protocol::loose ? prepared.take_new() : prepared.take_new_slots();
   }
-  // Records this node's current term for the slot, because the branch's locks are valid only in
-  // that term. Returns false if this node is not the slot's leader.
+  // Records this node's current term for the slot, because the locks are valid only in that term.
+  // Returns false if this node is not the slot's leader. Protocol::loose skips both.
   bool join_term(const coordinator::Terms& served, uint16_t slot) {
     if (protocol == Protocol::loose) return true;
     const std::optional<coordinator::TermId> term = served.term_of(slot);
@@ -56,13 +56,13 @@ struct TransactionBranch {
   std::vector<uint16_t> slots;                   // the slots of these keys
   boost::unordered_flat_set<uint16_t> slot_set;  // the same, for lookups
   std::vector<object::Key>
-      named_keys;  // With intents, these are the same keys, which view `names`.
+      named_keys;  // The locked keys, only with Protocol::intents. They view `names`.
   std::deque<std::string> names;
-  std::vector<coordinator::TermId> terms;  // in which they were locked
+  std::vector<coordinator::TermId> terms;  // the terms in which the keys were locked
   bool has_script_lock = false;
   // SlotLockTable::arrive() has admitted the branch, which must call depart().
   bool arrived = false;
-  // A step is acquiring locks; if the branch ends meanwhile, that step releases the rest.
+  // A request is acquiring locks. If the transaction ends meanwhile, that request does the cleanup.
   bool locking = false;
   bool ended = false;
   bool has_unprepared_changes = false;  // They have taken effect without a commit.
@@ -73,7 +73,7 @@ struct TransactionBranch {
   std::vector<ValueSpill> spills;  // one for each spilled key of `prepared`
   uint32_t spills_begun = 0;
   std::vector<uint16_t> flushed_slots;       // where the flushes of `prepared` apply
-  std::optional<uint64_t> committing_round;  // The prepared changes are being committed in it.
+  std::optional<uint64_t> committing_round;  // the CommitId::round that is in progress
   uint64_t next_round = 0;                   // The commits of all earlier rounds are complete here.
   std::vector<uint16_t> intent_slots;  // It has written intents for these, in ascending order.
   // A key that has got some pieces of DYN.RESTORE without a prepare phase, but not the last.

@@ -33,7 +33,8 @@ using runtime::Async;
 
 constexpr uint64_t kLockTimeoutUs = 5'000'000;
 constexpr uint64_t kContendedLockTimeoutUs = 30'000'000;
-// After this long a transaction keeps its place in the queue of a key, so that it does not starve.
+// After this long of lock conflicts a transaction waits much longer for each lock before it starts
+// again, so that it does not starve.
 constexpr uint64_t kShortLockWaitsUs = 1'000'000;
 constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
 constexpr uint64_t kTryLockTimeoutUs = 200'000;
@@ -164,7 +165,8 @@ Async<TransactionCoordinator::LockStates> TransactionCoordinator::try_lock() {
   co_return states;
 }
 
-// A failed attempt releases all locks, so that other transactions can proceed.
+// Locks all keys, and retries until a timeout or a refusal that `is_final_` accepts. A failed
+// attempt releases all locks, so that other transactions can proceed.
 Async<runtime::Status> TransactionCoordinator::lock_all() {
   const runtime::Clock& clock = origin_.loop().clock();
   const uint64_t began_us = clock.monotonic_us();
@@ -201,8 +203,9 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
   }
 }
 
-// A transaction is loose if there are no elections, or if W is no majority and one of its groups
-// has lost its majority. With the script lock it may use any slot, so all groups count.
+// Whether the transaction must commit without prepare records (loose_commit.h): there are no
+// elections, or W is no majority and one of its replica groups has lost its majority. With the
+// script lock it can use any slot, so all groups count.
 bool TransactionCoordinator::must_be_loose() const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   if (!view.has_elections()) return true;
@@ -229,9 +232,9 @@ void TransactionCoordinator::begin_attempt() {
   renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
 }
 
-// The commands are not sent along with the lock requests, although that would save a round trip. A
-// conflict would then abort changes that are already prepared, and their unused dots would leave
-// gaps in the slots' version vectors.
+// Asks all participants at once for their locks, and returns whether all were free. Sending the
+// commands along would save a round trip. But a conflict would then abort prepared changes, and
+// their unused dots would leave gaps in the slots' version vectors.
 Async<bool> TransactionCoordinator::lock_in_parallel() {
   constexpr uint8_t kFlags = TransactionParticipant::kPrepare | TransactionParticipant::kNoWait;
   std::vector<StepRequest> steps;
@@ -270,9 +273,9 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
   co_return runtime::Status();
 }
 
-// These locks do not follow the lock order, so they can deadlock. An ordinary transaction then
-// fails after a timeout. The holder of the script lock keeps retrying instead, because it may
-// already have committed some of its changes (commit_round()).
+// Locks that are added later do not follow the lock order, so they can deadlock. An ordinary
+// transaction then fails after a timeout. The holder of the script lock retries for up to
+// kContendedLockTimeoutUs, because it may already have committed some changes (commit_round()).
 Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object::Key> keys) {
   using Flags = TransactionParticipant;
   QUORATE_ASSERT(state_ == State::running);
@@ -299,15 +302,15 @@ Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object:
   }
 }
 
-// A participant releases the locks of a transaction from which it receives nothing for a while.
+// Sends each contacted participant an empty request, which renews the lease on its locks.
 void TransactionCoordinator::renew_locks() {
   for (size_t i = 0; i < participants_.size(); ++i) {
     if (participants_[i].contacted) send_step(origin_, step(i, 0));
   }
 }
 
-// It does not wait for the responses, because they cannot change the outcome and one of the nodes
-// may be unreachable.
+// Tells the participants to release their locks. It does not wait for the responses, because they
+// cannot change the outcome and one of the nodes may be unreachable.
 void TransactionCoordinator::release_branches() {
   renewal_ = nullptr;
   for (Participant& participant : participants_) {
@@ -495,9 +498,9 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
       if (!has_copies) note(Effects::unknown);
     }
   }
-  // The branches are released here only after an abort, or after an uncertain commit with intents.
-  // A successful commit has released them, and an uncertain loose one still needs the locks for its
-  // delivery.
+  // The participants are told to unlock here only after an abort, or after an uncertain commit with
+  // prepare records. A successful commit has already unlocked them, and an uncertain
+  // commit_loosely() needs the locks until it has delivered the changes.
   const bool is_over = outcome == Outcome::refused || (outcome == Outcome::uncertain && !is_loose_);
   if (locks == Locks::release && !is_over) {
     for (Participant& participant : participants_) participant.contacted = false;

@@ -167,7 +167,8 @@ void TransactionDriver::Batch::reply() const {
 
 // ---- commit and abort
 
-// A lone node unlocks before the first suspension, so a caller may cancel the rest.
+// A lone node unlocks before this coroutine first suspends, so the caller is allowed to destroy it
+// without waiting for the commit.
 Async<TransactionDriver::Outcome> TransactionDriver::end(bool may_have_written) {
   if (const auto transaction = std::exchange(transaction_, nullptr)) {
     co_return co_await transaction->end();

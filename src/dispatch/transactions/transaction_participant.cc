@@ -37,8 +37,8 @@ TransactionParticipant::~TransactionParticipant() = default;
 
 // ---- at the transaction coordinator
 
-// The lower half is a counter, because random numbers would collide at thousands of transactions a
-// second.
+// The lower 32 bits of the id are a counter, because random numbers would collide at thousands of
+// transactions a second.
 uint64_t TransactionParticipant::next_transaction_id() {
   const uint64_t incarnation = std::hash<std::string_view>()(env_.control().info().run_id);
   return (incarnation << 32) | (env_.scheduler().next_transaction_id() & UINT32_MAX);
@@ -142,9 +142,9 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   env_.clients().check_drained();
 }
 
-// Ends a branch without a request from its transaction coordinator. If the branch has restored only
-// some pieces of a key, this removes the key. The transaction coordinator no longer can, and a
-// loose branch has no record from which recovery could.
+// Aborts a transaction on this shard without a request from its transaction coordinator. A key that
+// it has only partly restored is removed, if this node still leads the slots. The transaction
+// coordinator can no longer do that, and with Protocol::loose there is no record for recovery.
 void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   const auto at = branches_.find(transaction_id);
   if (at == branches_.end()) return;
@@ -215,10 +215,11 @@ object::SlotSet TransactionParticipant::before_handover() {
   return withheld;
 }
 
-// Ends each branch whose term has ended, and each read-only branch with a slot that another node
-// leads now. The reads of the latter are no longer valid, and it could deadlock: the new leader's
-// changes would wait here for the keys, while the transaction waits for that node. A loose branch
-// with prepared changes stays, because its transaction may have committed.
+// Aborts each transaction here whose locks are of a term that has ended, and each read-only one
+// with a slot that another node leads now. The reads of the latter are no longer valid, and it
+// could deadlock: the new leader's changes would wait here for the keys, while the transaction
+// waits for that node. One with Protocol::loose and prepared changes stays, because it may have
+// committed.
 void TransactionParticipant::end_branches_of_moved_slots() {
   std::vector<uint64_t> moved;
   for (const auto& [transaction_id, branch] : branches_) {
@@ -230,8 +231,8 @@ void TransactionParticipant::end_branches_of_moved_slots() {
   for (const uint64_t transaction_id : moved) end_abandoned_branch(transaction_id);
 }
 
-// A branch is abandoned if its transaction coordinator is unreachable, or has sent no step for
-// kLockLeaseUs. A reachable node that sends nothing at all gets much longer, because it is busy
+// Whether the transaction coordinator is unreachable, or has sent no request of this transaction
+// for kLockLeaseUs. A reachable node that sends nothing at all gets much longer, because it is busy
 // with a long command, perhaps of this transaction.
 bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us) {
   coordinator::ShardCluster& cluster = *env_.shard_cluster();
@@ -241,8 +242,8 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
   return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
 }
 
-// It is safe to end a branch whose transaction coordinator is gone. If the transaction has
-// committed, its intents outlast the branch (IntentRecovery), and otherwise it has no effect.
+// It is safe to release the locks of a transaction whose coordinator is gone. If it has committed,
+// IntentRecovery completes it from its prepare records, and if not, it has no effect.
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   recovered_->complete();

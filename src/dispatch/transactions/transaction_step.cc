@@ -225,7 +225,7 @@ class TransactionStep {
 
   // ---- locking
 
-  // Returns false if the step was refused meanwhile.
+  // Locks the keys, and loads those on disk. Returns false if the request was refused meanwhile.
   Async<bool> lock_and_load() {
     branch_->locking = true;
     waiting_ = Waiting::for_locks;
@@ -275,7 +275,8 @@ class TransactionStep {
     co_return true;
   }
 
-  // The timeout ends deadlocks. It is extended for a step that makes progress loading cold keys.
+  // Refuses the request if it still waits for its locks after a timeout, which ends deadlocks. The
+  // timeout restarts while keys are still being admitted, as when they are loaded from disk.
   Async<void> refuse_at_timeout() {
     uint64_t timeout_us = has(Participant::kTakeScriptLock) || has(Participant::kLongWait)
                               ? kLongLockWaitUs
@@ -328,7 +329,8 @@ class TransactionStep {
     if (rest.empty()) return {};
     return {rest.begin(), std::ranges::upper_bound(rest, rest[0].slot, {}, &object::Key::slot)};
   }
-  // REQUIRES: the keys are of one slot, and no other command uses them.
+  // Locks the keys, and refuses other kNoWait requests that wait for one of them. REQUIRES: the
+  // keys are of one slot, and no other command uses them.
   void lock(std::span<const object::Key> keys) {
     locked_ += keys.size();
     for (const object::Key& key : keys) {
@@ -350,7 +352,8 @@ class TransactionStep {
     return count;
   }
 
-  // Returns whether the step has responded or its branch has ended, and cleans up in that case.
+  // Returns true if the request has had its response, which is a refusal if the transaction has
+  // ended here. It then clears `locking`, and releases the locks of an ended transaction.
   bool is_over() {
     if (branch_->ended) refuse(error_text(locks_lost().error()));
     if (done_) return false;
@@ -363,9 +366,9 @@ class TransactionStep {
 
   runtime::Status run_commands() {
     coordinator::ShardCluster& cluster = *env_.shard_cluster();
-    // This node must lead the branch's slots if the step uses keys. It must also when a branch
-    // without applied changes ends, because its reads may otherwise be stale. If the branch has
-    // applied changes, their replication proves the leadership.
+    // This node must lead the transaction's slots here if the request uses keys. It must also lead
+    // them when the request ends a transaction without applied changes, whose reads could be stale.
+    // If there are applied changes, their replication proves the leadership.
     const bool must_lead =
         !keys_.empty() || (has(Participant::kEndBranch) && !branch_->has_unprepared_changes);
     if (must_lead &&
@@ -373,9 +376,9 @@ class TransactionStep {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
       return leader_changed();
     }
-    // A key counts as locked while another transaction has an intent (prepare record) on it. A step
-    // without commands checks all its keys, because it may repeat a lock request that was refused
-    // here and has kept its locks.
+    // A key counts as locked while another transaction has a prepare record on it. A request
+    // without commands checks even the keys that it already holds, because it may be the retry of a
+    // lock request that this check has refused without unlocking them.
     const auto has_intent = [this](const object::Key& key) { return admission().has_intent(key); };
     if (std::ranges::any_of(run_->size() == 0 ? keys_ : keys_to_lock_, has_intent)) {
       return locked_by_others();
@@ -457,9 +460,9 @@ class TransactionStep {
     return !branch_->has_lost_term(terms) && std::ranges::all_of(keys_, joins);
   }
 
-  // The response to a piece of a large value waits for the replicas, so that only one piece is in
-  // flight; the writes of other clients queue behind it. A prepared piece does not wait for its
-  // commit, because replicas merely store it, which is quick.
+  // Waits for the journal before the response. A piece of a large value also waits for room in the
+  // replicas' queues, because the writes of other clients queue behind it. Without kPrepare the
+  // piece must commit first, so that only one is in flight.
   Async<void> await_journal_or_replicas() {
     const bool is_piece =
         restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more());

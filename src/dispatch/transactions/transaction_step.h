@@ -15,7 +15,7 @@ namespace quorate::redis {
 // The script lock is the lock of this pseudo slot, to which no key belongs.
 inline constexpr uint16_t kScriptLockSlot = object::kSlots;
 
-// `done` may be called before this returns.
+// Runs a transaction coordinator's request. `done` gets the response, possibly before this returns.
 void handle_step(TransactionParticipant& participant, const object::NodeId& from,
                  cluster::PeerService service, std::string_view step,
                  TransactionParticipant::Done done);

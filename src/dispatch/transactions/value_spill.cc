@@ -41,8 +41,8 @@ std::string ValueSpill::piece_id(uint64_t number) {
   return fmt::format("{}{:08x}", static_cast<char>(storage::ElementType::list), number);
 }
 
-// A key that the transaction has removed again, or that has expired, gives a piece without
-// elements.
+// Encodes the next piece of the prepared value. The piece has no elements if the key has expired,
+// or if the transaction has removed it again.
 std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
   coordinator::KeySpace& space = env_->scheduler().keys();
   prepared.begin();

@@ -27,8 +27,8 @@ class ValueSpill {
   bool is_complete() const { return is_complete_; }
   bool is_drained() const { return pieces_ != 0 && !is_complete_ && next_.empty(); }
 
-  // Writes the next piece of the key's prepared value, and fails if the disk is full. REQUIRES,
-  // also for the methods below: this node leads the slot, and has the key locked.
+  // Writes the next piece of the prepared value to the hidden key, and fails if the disk is full.
+  // REQUIRES, also for the methods below: this node leads the slot, and has the key locked.
   [[nodiscard]] bool write_piece(coordinator::PreparedChanges& prepared);
   // Writes the whole prepared value so far, and empties the prepared key to free its memory.
   // REQUIRES: no later command of the transaction reads the key.
@@ -41,7 +41,7 @@ class ValueSpill {
 
   // Returns the id of the spill key's element with this number.
   static std::string piece_id(uint64_t number);
-  // Adds a piece to the key.
+  // Decodes a piece of a large value, and adds its elements or its string to the key.
   static void add_piece(coordinator::KeySpace& space, std::string_view piece,
                         const object::Key& key);
 

@@ -58,8 +58,8 @@ bool is_readable_now(ShardEnv& env, const object::Key& key) {
          env.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
 }
 
-// The version of a missing key is a digest of its slot's version vector, because a key that was
-// created and removed again may have left no other trace.
+// Returns the key's version. For a missing key that is a digest of its slot's version vector,
+// because a key that was created and removed again may have left no other trace.
 uint64_t current_version(ShardEnv& env, const object::Key& key) {
   coordinator::KeySpace& space = env.scheduler().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
@@ -111,10 +111,10 @@ class LocalReads {
  private:
   using Need = coordinator::Admission::Need;
 
-  // If this node is a new leader that may still lack acknowledged changes (the slot is not
-  // *settled*), the read is admitted like a write, which waits for the election. Only the election
-  // tells it about committed transactions that are not applied yet. Without a write quorum that is
-  // skipped, because then no transaction can commit either.
+  // Waits until Admission allows the read, and then reads the key. A new leader that may still lack
+  // acknowledged changes admits the read like a write, which waits for the election. Only the
+  // election tells it about committed transactions that are not applied yet. Without a write quorum
+  // the read does not wait for the election, because then no transaction can commit either.
   Async<void> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
@@ -258,7 +258,7 @@ ReadResult decode_read_response(std::string_view response, const VersionedReads&
   return in.finished() ? ReadResult{outcome} : read_failure(kReadMalformed);
 }
 
-// `node` has no value for this node.
+// Reads the keys at `node`, or on this node if `node` is empty.
 Async<ReadResult> read_at(DispatchEnv& env, std::optional<object::NodeId> node,
                           VersionedReads reads) {
   if (!node) {
@@ -278,7 +278,7 @@ Async<ReadResult> read_at(DispatchEnv& env, std::optional<object::NodeId> node,
   co_return decode_read_response(*response, reads);
 }
 
-// Groups the keys: those that can be read here, and the others by their leaders.
+// Returns one read for each node. A key is read here if it is readable now, or else at its leader.
 std::vector<Async<ReadResult>> reads_by_node(DispatchEnv& env, const VersionedReads& reads) {
   struct AtNode {
     std::optional<object::NodeId> node;

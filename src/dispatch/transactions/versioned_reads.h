@@ -31,7 +31,7 @@ class DispatchEnv;
 
 struct KeyRead {
   object::Key key;
-  const Request* command = nullptr;  // If one key has its own, all do.
+  const Request* command = nullptr;  // If set, for all keys or none, it replaces the common one.
   uint64_t version = 0;  // the same on all nodes, and different after each change of the key
   std::string reply = {};
   bool changed = false;  // the last read has set the version and the reply
@@ -46,7 +46,7 @@ struct VersionedReads {
 struct ReadResult {
   // When results are combined, the outcome that comes later in this enum wins.
   enum class Outcome : uint8_t {
-    snapshot,     // all keys were read in one turn of one shard
+    snapshot,     // one shard has read all keys at the same instant
     read,         // they were read at different times
     needs_locks,  // the replies are too large
     failed,

@@ -155,9 +155,9 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
   co_return std::move(reply_).value_or("");
 }
 
-// Waits until the keys are in their new slots, and marks them all to be tried again. The waits are
-// ended both before and after the move, because a wait at another node may expire meanwhile, and is
-// then registered again for the old slot.
+// Waits until a change of the colocation rules has moved the keys to their new slots, and marks
+// them all to be tried again. It calls stop_waiting() both before and after the move, because a
+// wait at another node may expire meanwhile, and is then registered again for the old slot.
 runtime::Async<void> BlockingPop::follow_moving_keys() {
   state_ = State::trying;
   is_leaving_keys_ = false;
@@ -188,8 +188,8 @@ runtime::Async<std::string> BlockingPop::check_groups() {
   co_return std::string();
 }
 
-// Tries the first key that is marked as due, or all of them at once if at most one can give an
-// element. Returns an empty string if they have nothing.
+// Tries the first key that is marked as `due`. It tries all due keys if they are streams, or if
+// can_try_all_at_once(). Returns the reply, or an empty string if the keys have no element.
 runtime::Async<std::string> BlockingPop::try_due_keys() {
   const bool is_whole = can_try_all_at_once();
   KeyIndexList keys;
@@ -236,8 +236,9 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
 
 // ---- waiting at the leader
 
-// A pop may be parked only if all keys have one owner and use the cluster's quorums. With a sloppy
-// quorum or one that the client has chosen, a retried pop could not be deduplicated.
+// Whether the pop can be sent to the shard that owns its keys, to wait there. All keys must have
+// one owner (on a lone node, another shard) and the default quorums. With a sloppy quorum or one
+// that the client has chosen, a retried pop could not be deduplicated.
 bool BlockingPop::can_park() const {
   const Destination at = owner_of(0);
   const auto is_there = [&](const object::Key& key) {
@@ -249,7 +250,8 @@ bool BlockingPop::can_park() const {
   return request().quorums.empty() && fits_into_batch(env_, request());
 }
 
-// Returns an empty string if the command has had no effect.
+// Sends the command to the shard that owns its keys, where it waits for an element. Returns the
+// reply, or an empty string if the command has had no effect.
 runtime::Async<std::string> BlockingPop::park() {
   PopParking::Result result{PopStatus::waiting};
   const Destination at = owner_of(0);
@@ -305,7 +307,7 @@ std::string BlockingPop::reply_to_timeout() {
 
 // ---- events
 
-// This may destroy the object, so it is the last statement of its callers.
+// Ends the current wait. That may destroy this object, so callers must not use it afterwards.
 void BlockingPop::wake() {
   stop_parking(PopRequest::collect);
   if (state_ == State::waiting) woken_.sender()();
@@ -371,14 +373,14 @@ void BlockingPop::end_waits() {
 
 bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
 
-// Whether a waiting pop must not take an element now. A write that began before a CLIENT PAUSE can
-// fill the key during the pause.
+// Whether a CLIENT PAUSE forbids this pop, which has already waited, to take an element. Its key
+// can get one even during the pause, from a write that began earlier.
 bool BlockingPop::is_paused() const {
   return has_waited_ && spec().may_write() && parts_.pause.is_by_command();
 }
 
-// The timer starts only when all keys have been tried, so that even a request with a very short
-// timeout gets an element that was already there.
+// Starts the timer for the command's timeout. The caller has tried all keys by now, so that even a
+// request with a very short timeout gets an element that was already there.
 void BlockingPop::start_timer() {
   if (*timeout_ms_ == 0 || timer_ != nullptr) return;
   const uint64_t end_ms = since_ms_ + *timeout_ms_;
@@ -392,8 +394,8 @@ bool BlockingPop::can_try_all_at_once() const {
          std::ranges::all_of(keys_, is_untried) && fits_into_batch(env_, request());
 }
 
-// Returns whether the reply has no element. If it is the id of a stream's last entry, that id is
-// stored.
+// Returns whether the reply for key `i` has no element for the client. For a stream that is read
+// from `$`, the first reply is the id of its last entry, which is stored in KeyState::from.
 bool BlockingPop::has_nothing(size_t i, std::string_view reply) {
   // A client that waits for a list keeps waiting if a value of another type takes the key.
   const bool goes_on =
@@ -410,8 +412,8 @@ void BlockingPop::on_filled(size_t i) {
   wake();
 }
 
-// Tells KeyWaits that this pop will take its element later, or that it may take many, as BLMPOP,
-// BZMPOP and BLMOVEM do.
+// Tells KeyWaits, by the result, that this pop takes its elements later: `many` for BLMPOP, BZMPOP
+// and BLMOVEM, which can take several, and `later` for the other commands.
 KeyWaits::WakeResult BlockingPop::deferred_result() const {
   const bool many =
       spec().code == CommandCode::blmovem || spec().keys[0].find == KeySpec::Find::keynum;
@@ -466,8 +468,8 @@ void BlockingPop::wait_for(size_t i) {
   wait_elsewhere(i, at);
 }
 
-// Waits on another shard, or through that shard on another node. The pop may have ended by the time
-// that the key is filled.
+// Registers the wait for key `i` on another shard or node. The callback checks that this object
+// still exists, because the pop may end before the key gets an element.
 void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
   const ShardHandle shard = env_.handle(at.shard);
   auto notify_origin = [this, pop = woken_.sender(), &origin = env_, i, at, key = key(i),
@@ -519,7 +521,7 @@ void BlockingPop::wake_next(DispatchEnv& origin, const Destination& at, const ob
       });
 }
 
-// If the pop was woken for an element that it does not take, this wakes the next waiter.
+// If this pop was woken for key `i` but leaves the element there, wakes the key's next waiter.
 void BlockingPop::pass_on(size_t i) {
   if (keys_[i].woken && !reads_streams()) wake_next(env_, owner_of(i), key(i));
 }

@@ -70,8 +70,8 @@ class BlockingPop {
   void end_pause() {
     if (state_ == State::waiting) wake();
   }
-  // Registers the waits on this node again if their keys have a new owner. Another node ends its
-  // waits by itself when it stops leading the key.
+  // Moves each wait that the pop has on this node to its key's new owner, if there is one. A wait
+  // on another node is left alone: that node ends it when it stops leading the key.
   void reroute();
   // Applies SWAPDB: the names now mean other keys, so all are tried again.
   void swap_databases(const DatabaseMove& move);
@@ -81,7 +81,7 @@ class BlockingPop {
   bool is_leaving_keys() const { return is_leaving_keys_; }
   // Fails the command if its user may no longer run it.
   void check_permissions();
-  // Ends the command with that error reply, as soon as it is certain that it has popped nothing.
+  // Ends the command with this error reply, unless an attempt in flight still returns an element.
   void fail(std::string reply);
   // Stops waiting. An attempt that is in flight may still return an element.
   void time_out();
@@ -151,8 +151,8 @@ class BlockingPop {
     uint64_t id = 0;
   } parked_;  // in State::parked
   bool has_waited_ = false, is_leaving_keys_ = false;
-  // The reply of fail() or pop_here(). An attempt in flight that finds an element takes precedence.
-  // The reply is empty if it exceeds the client's output limit.
+  // The reply that fail() or pop_here() has set. It is not used if an attempt in flight returns an
+  // element. It is an empty string if the reply has exceeded the client's output limit.
   std::optional<std::string> reply_;
   std::unique_ptr<runtime::Timer> timer_;
 };

@@ -37,7 +37,7 @@ void ParkedPops::serve(const Sender& from, PopRequest kind, uint64_t id, std::st
   advance(pop);
 }
 
-// Returns null if the fields are malformed.
+// Decodes the command of a `park` request. Returns null if the fields are malformed.
 ParkedPops::PopRef ParkedPops::decode(std::string_view fields) {
   auto pop = std::make_shared<Pop>();
   object::ByteReader in(fields);
@@ -59,9 +59,9 @@ ParkedPops::PopRef ParkedPops::decode(std::string_view fields) {
   return pop;
 }
 
-// Returns the response to `park` and `renew`. If the command has not run, the response also has the
-// number of the last committed turn. The command can only run in a later turn, so the sender need
-// not search earlier ones for its receipt.
+// Returns the response to `park` and `renew`. If another node's command has not run, this includes
+// the number of the last committed journal batch (turn). After a failover that node then searches
+// only later batches for the command's recorded reply.
 std::string ParkedPops::status_of(const Pop& pop) const {
   const bool is_idle = pop.run == nullptr && pop.status != PopStatus::replied;
   const bool waits = pop.status == PopStatus::waiting;
@@ -75,8 +75,8 @@ std::string ParkedPops::status_of(const Pop& pop) const {
 
 // ---- waiting
 
-// KeyWaits wakes a pop whose key already has elements, but not a read of a stream. So each stream
-// is tried at once.
+// Stores the command and registers a wait for each of its keys. Streams are also read at once,
+// because KeyWaits reports elements that already exist only to pops, not to readers of streams.
 void ParkedPops::park(const PopRef& pop) {
   pops_[pop->id] = pop;
   pop->is_due.assign(pop->parts.size(), SingleKeyPop::reads_streams(*pop->parts.request(0).spec));
@@ -114,8 +114,8 @@ bool ParkedPops::may_wait(const Pop& pop) const {
           cluster.terms().serves({pop.receipt.group, pop.receipt.round}));
 }
 
-// Takes the next step, unless a run is under way: it tries the keys that have changed, puts back
-// what nobody collects, or responds to the sender.
+// Takes the command's next step, unless it is running: tries the keys that have changed, pushes
+// popped elements back if no client will get them, or sends the result to the requesting node.
 void ParkedPops::advance(const PopRef& pop) {
   const auto is_idle = [&] { return pop->run == nullptr && pop->status == PopStatus::waiting; };
   if (is_idle() && !may_wait(*pop)) stop_waiting(*pop, PopStatus::released);
@@ -169,8 +169,8 @@ bool ParkedPops::may_run_now(const Request& request) const {
          (env_.clustered() || request.keys.size() == 1 || env_.scheduler().ready(request.keys));
 }
 
-// Runs the pop, or the command that puts its elements back. Both record their replies in the same
-// receipt, the pop's first.
+// Starts `request`, which is the pop or the push that undoes it. Both store their replies in the
+// same replicated record (`pop->receipt`), the pop's reply first.
 std::shared_ptr<BatchRun> ParkedPops::start(const PopRef& pop, const Request& request,
                                             RunEnded ended) {
   auto run = std::make_shared<BatchRun>(env_);
@@ -217,17 +217,18 @@ void ParkedPops::on_attempt_ended(const PopRef& pop, const BatchRun& run) {
   const Request& request = pop->parts.request(pop->part);
   if (is_error(reply)) env_.key_waits().wake(request.keys[0]);
   if (run.is_uncertain(BatchRun::kSoleBatch)) return stop_waiting(*pop, PopStatus::unknown);
-  // After an error the command is released, and its sender repeats it as an ordinary request, which
-  // is retried. The exception is WRONGTYPE for a move such as BLMOVE. That error is final, because
-  // the next waiter could take the element before the command is repeated.
+  // After an error the command stops waiting here, and the client's node repeats it as an ordinary
+  // request. The exception is WRONGTYPE for a move such as BLMOVE. That error is final, because the
+  // next waiter could take the element before the command is repeated.
   const bool is_final = request.keys.size() > 1 && code_in_reply(reply) == ErrorCode::wrong_type;
   if (is_error(reply) && !is_final) return stop_waiting(*pop, PopStatus::released);
   pop->reply = reply;
   stop_waiting(*pop, PopStatus::replied);
 }
 
-// If the put-back was refused, the pop's reply stands. That happens when the sender has already
-// asked for the receipt, from which the client then gets the elements.
+// Handles the result of the push that was to undo a pop. If the push was refused, the pop remains
+// valid. That happens when the client's node has already asked for the pop's recorded reply, from
+// which the client then gets the elements.
 void ParkedPops::on_put_back(const PopRef& pop, const BatchRun& run) {
   if (run.is_uncertain(BatchRun::kSoleBatch)) {
     stop_waiting(*pop, PopStatus::unknown);

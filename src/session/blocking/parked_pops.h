@@ -57,16 +57,16 @@ class ParkedPops {
   ParkedPops(DispatchEnv& env, const ClientPause& pause, Notify notify)
       : env_(env), pause_(pause), notify_(std::move(notify)) {}
 
-  // `fields` are the rest of the request.
+  // Handles a request about the blocking command `id`. `fields` are the bytes after the ID.
   void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
              Respond respond);
-  // Puts back what the command has popped, unless its sender is collecting it. It is called if the
-  // sender does not confirm a notice, for example because it has restarted before gossip noticed.
+  // Pushes the elements that the command has popped back into their key, unless the client's node
+  // is already fetching the reply. It is called if that node does not confirm that it still waits.
   void abandon_reply(uint64_t id);
-  // Releases the commands whose keys this node no longer leads, whose term has ended, or whose
-  // sender is gone.
+  // Ends the wait of each command whose keys this node no longer leads, whose Raft term has ended,
+  // or whose client's node is gone.
   void review();
-  // Releases all commands, because the node shuts down.
+  // Ends the waits of all commands, because the node shuts down.
   void close();
 
  private:

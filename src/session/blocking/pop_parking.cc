@@ -11,9 +11,9 @@ namespace {
 
 constexpr uint64_t kPopRenewalUs = ParkedPops::kKeptUs / 4;
 constexpr uint64_t kPopCallUs = 5'000'000;
-// If the leader releases a command at once, this much time passes before it is parked again.
+// If the leader rejects a blocking command at once, it is sent there again only after this delay.
 constexpr uint64_t kParkAgainUs = 20'000;
-// The response to a notice about a command that this node is going to collect.
+// The response by which this node tells the leader that a client still waits for the command.
 constexpr std::string_view kStillWaits = "\1";
 
 struct PopMessage {
@@ -55,6 +55,7 @@ void PopParking::serve(cluster::PeerCalls& calls) {
   });
 }
 
+// Sends a message about the command `id` to the node `to`, or handles it here if `to` is empty.
 // `respond` gets an empty response if the call fails.
 void PopParking::send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id,
                       std::string_view fields, ParkedPops::Respond respond) {
@@ -164,8 +165,9 @@ void PopParking::renew(uint64_t id, Wait& wait, PopRequest kind, std::string_vie
   });
 }
 
-// A command whose slot has a new leader is collected. All other remote ones are renewed, because
-// the leader may have released one while its notice could not reach this node.
+// If a command's slot has a new leader, this ends the command's wait and asks for its result. The
+// other commands at remote nodes are renewed, which reveals whether their leader has dropped them
+// while it could not reach this node.
 void PopParking::follow_view() {
   parked_.review();
   for (auto& [id, wait] : waits_) {

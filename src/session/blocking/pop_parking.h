@@ -33,8 +33,8 @@ class PopParking {
     std::string fields;  // those of PopRequest::park behind the ReceiptId
   };
   struct Result {
-    // The status is `waiting` if the command was not parked, because the leader's term is unknown
-    // and so it could get no receipt. The caller must then wait for the keys itself.
+    // `waiting` means that the command was not sent, because without the leader's term a lost reply
+    // could not be recovered. The caller must then wait for the keys itself.
     PopStatus status = PopStatus::unknown;
     std::string reply = {};
   };
@@ -42,11 +42,11 @@ class PopParking {
 
   PopParking(DispatchEnv& env, const ClientPause& pause);
 
-  // REQUIRES: `calls` outlives this object.
+  // Registers the handler for other nodes' messages. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
   void start(Command command, Done done);
-  // Ends the wait, if there still is one. `how` is PopRequest::collect or PopRequest::abandon, or a
-  // notice of the leader.
+  // Ends the wait of the command `id`, if it still waits. `how` is `collect` or `abandon` if the
+  // client's side ends it, and `ran` or `released` if the leader does.
   void stop(uint64_t id, PopRequest how);
   void follow_view();
   void tick();

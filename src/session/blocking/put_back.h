@@ -8,8 +8,8 @@
 
 namespace quorate::redis {
 
-// Returns arguments that point into the request and its reply. There are none if the elements are
-// still stored, as after BLMOVE and XREADGROUP. REQUIRES: the request is a SingleKeyPop.
+// Returns the LPUSH, RPUSH or ZADD that undoes the pop, as views into `pop` and `reply`. It is
+// empty if nothing was lost, as after BLMOVE and XREADGROUP. REQUIRES: `pop` is a SingleKeyPop.
 std::vector<std::string_view> put_back_arguments(const Request& pop, std::string_view reply);
 
 }  // namespace quorate::redis

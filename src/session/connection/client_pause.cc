@@ -72,8 +72,8 @@ uint64_t ClientPause::remaining_ms() const {
   return until_ms_ - std::min(env_.loop().clock().wall_ms(), until_ms_);
 }
 
-// The stored pause replaces this shard's instead of extending it, because it already covers all
-// earlier pauses that have not ended.
+// The pause that the cluster has stored replaces this shard's pause instead of extending it,
+// because the stored one already covers all earlier pauses that have not ended.
 void ClientPause::follow(const cluster::ClusterView& view) {
   const auto records = text_records(view.definitions(), cluster::TextKind::directive);
   const auto record = records.find(StoredPause::kName);
@@ -91,9 +91,9 @@ void ClientPause::follow(const cluster::ClusterView& view) {
   is_restored_ = is_restored;
 }
 
-// A node that knows a CLIENT PAUSE ALL only from the stored copy, as after a restart, still serves
-// the commands that use no data. So an operator can end a long pause, which in Redis a restart
-// would do.
+// A pause of writes exempts reads and `no-writes` scripts. A CLIENT PAUSE ALL exempts commands that
+// use no data, but only if this node has learned of the pause from the cluster's stored copy, as
+// after a restart. An operator can then end a long pause, which in Redis the restart itself does.
 bool ClientPause::exempts(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (paused_ == Scope::all)

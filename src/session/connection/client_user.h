@@ -25,7 +25,8 @@ bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
 // BCAST.
 bool watches_all_databases(const ClientState& client);
 
-// Returns whether the request waits for a DefinitionRefresh. Commands such as PING and INFO do not.
+// Returns whether the request must wait while this node fetches the cluster's current ACL users,
+// functions and indexes (DefinitionRefresh). Commands such as PING and INFO need not wait.
 bool needs_definitions(const Request& request, const ClientState& client);
 
 // Returns whether the request may run. If not, the error is written to `out`, or the connection is

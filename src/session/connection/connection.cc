@@ -56,7 +56,8 @@ void Connection::run_here(const Request& request, OutputBuffer& out) {
   }
 }
 
-// Counts the error if the deferred reply is one. CommandRunner counts those of immediate replies.
+// Wraps `finish`, so that a deferred reply which is an error counts in the error statistics. The
+// cluster's own errors are left to count_cluster_error().
 Finish Connection::counting_errors(Finish finish) {
   return [&env = env_,
           finish = std::move(finish)](const std::function<void(ReplyWriter&)>& write) mutable {
@@ -220,7 +221,8 @@ void Connection::flush() {
     return enforce_output_limit();
   }
   if (limits_.counted_bytes() != 0) count_memory();
-  // Only one piece is sent in each turn, so that other clients are served in between.
+  // The next piece of a send_from() payload is sent in a later pass of the event loop, so that
+  // other clients are served in between.
   if (more_) env_.loop().post([self = shared_from_this()] { self->mark_for_flush(); });
   if (client_.close_after_reply && !replies_.has_pending() && !is_blocked()) stream_->close();
 }
@@ -239,7 +241,8 @@ size_t Connection::memory_bytes() const {
          client_.written.memory_bytes();
 }
 
-// Stops buffering the reply at the output or memory limit, and then disconnects the client.
+// Runs the request. If its reply exceeds the client's output or memory limit, the rest of the reply
+// is not buffered, and the client is disconnected unless its replies are muted.
 void Connection::run_within_limits(const Request& request, OutputBuffer& out,
                                    std::function<Finish()> deferred) {
   const size_t output_max = limits_.output_bytes_max(), memory_max = limits_.memory_bytes_max();
@@ -266,7 +269,7 @@ void Connection::enforce_hard_limits() {
 }
 
 void Connection::enforce_output_limit() {
-  // A client that has never authenticated may leave this many bytes of errors unread.
+  // A client that has never authenticated is disconnected if it has more unread output than this.
   constexpr size_t kUnauthenticatedBytesMax = size_t{64} * 1024;
   enforce_hard_limits();
   if (client_.replicates || client_.is_internal) return;

@@ -10,14 +10,14 @@
 namespace quorate::redis {
 namespace {
 
-// Clients wait at most this long. A node that gets no responses by then is cut off, or its disk
-// hangs.
+// Clients wait at most this long for the definitions to be fetched. A node that gets no responses
+// by then is cut off, or its disk hangs.
 constexpr uint64_t kDefinitionWaitUs = 1'000'000;
 constexpr uint64_t kDefinitionRetryUs = 20'000;
 
 }  // namespace
 
-// A refresh that has failed is repeated with the next view.
+// If a refresh has failed, this begins another one when the cluster view next changes.
 void DefinitionRefresh::check() {
   coordinator::ShardCluster& cluster = *env_.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();

@@ -47,8 +47,8 @@ bool PlacementGate::must_wait(const ClientState& client, const Request& request,
   });
 }
 
-// A request that has waited for its keys once does not wait again. KeyMover remembers only a
-// limited number of moved keys, so a request with many keys could otherwise wait for ever.
+// A request that has already waited once for its keys to move is not held again. KeyMover remembers
+// only a limited number of moved keys, so a request with many keys could otherwise wait for ever.
 std::optional<Dispatch> PlacementGate::intercept(Connection& connection, const Request& request,
                                                  bool uses_any_keys) {
   const auto waited = held_.extract(connection.client().id);

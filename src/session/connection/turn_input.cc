@@ -7,8 +7,8 @@
 namespace quorate::redis {
 namespace {
 
-// Reads are large, so that many requests of a pipeline arrive and are prefetched together
-// (ARCHITECTURE.md). They are bounded because all other connections wait for the turn.
+// A socket read is large, so that many requests of a pipeline arrive and are prefetched together
+// (ARCHITECTURE.md). It is bounded because all other connections wait while its requests run.
 constexpr size_t kReadBytes = 64 * 1024;
 constexpr size_t kSpaceBytes = 4 * kReadBytes;
 

@@ -13,7 +13,8 @@ void TurnLimit::wait(runtime::Task write) {
   waiting_.push_back(std::move(write));
 }
 
-// A write stays in the queue while it runs, so that wait() does not post a second call.
+// Runs waiting writes until they have added kBytes to the journal. Each stays in the queue while it
+// runs, so that a nested wait() does not post a second resume().
 void TurnLimit::resume() {
   full_at_ = log_.mark() + kBytes;
   while (!waiting_.empty() && has_room()) {

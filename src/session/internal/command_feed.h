@@ -54,7 +54,8 @@ class CommandFeed final : public LocalClient {
         source_(std::move(source)),
         ended_(std::move(ended)) {}
 
-  // The source calls these. `encoded` is the same command in RESP, if the source has it.
+  // The CommandSource calls these to pass on its commands. `encoded` is the same command in RESP,
+  // or empty if the source does not have that form.
   void apply(Args command, std::string_view encoded = {});
   void apply(std::initializer_list<std::string_view> command) {
     apply(Args(command.begin(), command.size()));

@@ -69,7 +69,7 @@ class FileCommands final : public CommandSource {
   runtime::Status restore(CommandFeed& feed, const RdbKey& key);
   runtime::Status restore_piece(CommandFeed& feed);
   runtime::Status set(CommandFeed& feed, const RdbKey& key);
-  // An expired key is kept if later commands, of an AOF or of a master, may still refer to it.
+  // Whether to skip an expired key. It is kept if later commands of an AOF or master may use it.
   bool has_expired(const RdbKey& key) const {
     return !keeps_expired_ && key.expiry_ms != 0 && key.expiry_ms <= env_.loop().clock().wall_ms();
   }
@@ -200,8 +200,8 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   return restore_piece(feed);
 }
 
-// Sends the next piece of the current value. An error closes the session, which removes the pieces
-// that the key has already got.
+// Sends the next piece of the current key's value as RESTORE or DYN.RESTORE. An error ends the
+// load, and closing its session then removes the partly written key.
 runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
   const ValuePiece piece = pieces_.next();
   if (!key_status_) {
@@ -230,7 +230,7 @@ runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
   return {};
 }
 
-// Strings are common, and SET is faster than RESTORE.
+// Loads a string key with SET, which is faster than RESTORE.
 runtime::Status FileCommands::set(CommandFeed& feed, const RdbKey& key) {
   StringOf value;
   if (const auto read = dump_->read_value(value); !read) {

@@ -125,8 +125,8 @@ bool has_other_meaning(Args command, ServerKind origin) {
   return has_path && has_filter_of_other_meaning(command[2]);
 }
 
-// A missing library is harmless, because every master of a Redis Cluster propagates its own
-// FUNCTION DELETE. So is a full filter, because RedisBloom propagates a BF.ADD that has failed.
+// "Library not found" is harmless, because every master of a Redis Cluster propagates its own
+// FUNCTION DELETE. A full Bloom filter is too, because RedisBloom propagates even a failed BF.ADD.
 bool is_harmless_refusal(std::string_view error) {
   const ErrorCode code = code_in_text(error);
   return code == ErrorCode::no_library || code == ErrorCode::filter_full;

@@ -8,8 +8,8 @@
 
 namespace quorate::redis {
 
-// The first argument is the script's text, its digest, or the function's name. A transaction has
-// the same ID however often it calls each of its scripts.
+// A script is identified by the request's first argument: its text, its digest, or the function's
+// name. The ID of an EXEC is the sum of the IDs of its distinct scripts.
 uint64_t CompletedScripts::id_of(const ShardEnv& env, const Request& request) {
   if (runs_script(*request.spec)) return object::key_hash(request.args[1], env.hash_seed());
   ExecPlan plan;

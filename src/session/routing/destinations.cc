@@ -38,9 +38,10 @@ Destination leader_of(ShardEnv& env, const Request& request) {
   return leader_of(env, request.keys[0], request.quorums);
 }
 
-// A read goes to this node's replica, even if it needs a quorum read there. The exception is a read
-// with later requests in its pipeline: it goes to the leader if one of them writes, or if this node
-// has no read lease. Those requests would otherwise wait a round trip for each such read.
+// A read of one key can go to this node's replica, even if it needs a quorum read there. But unless
+// the read quorum is 1, a read with later requests in its pipeline goes to the leader if one of
+// them writes, this node has no read lease, or the client has chosen its own quorums. The later
+// requests would otherwise wait a round trip for each such read.
 Destination destination_of(ShardEnv& env, const Request& request, const Destination& leader) {
   const CommandSpec& spec = *request.spec;
   if (!leader.node || spec.may_write() || spec.on_leader || runs_script(spec) ||
@@ -79,8 +80,8 @@ bool fits_into_batch(ShardEnv& env, const Request& request) {
   });
 }
 
-// A script cannot leave its group in a database other than 0, which is stored in one slot, or with
-// `cluster-enabled yes`, where it must keep to one slot.
+// A script is confined to one group of slots in two cases: in a database other than 0, which is
+// stored in a single slot, and with `cluster-enabled yes`, where it must keep to one slot.
 bool leaves_its_group(const ShardEnv& env, const Request& request) {
   return (request.has_scripts || runs_script(*request.spec)) && request.db == 0 &&
          !env.settings().redirects;

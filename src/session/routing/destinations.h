@@ -12,14 +12,15 @@ namespace quorate::redis {
 
 // Returns where a write of the request's first key runs now.
 Destination leader_of(ShardEnv& env, const Request& request);
-// Returns where the request should run: at `leader`, or at this node's replica if it is a read.
+// Returns where the request should run: at `leader`, or, for some reads, at this node's replica.
 Destination destination_of(ShardEnv& env, const Request& request, const Destination& leader);
 // Whether the request can be part of a batch, because its keys are in one shard and group, and have
 // one leader. Otherwise it must run alone, as a distributed transaction or key by key.
 bool fits_into_batch(ShardEnv& env, const Request& request);
 // Whether the request has a script that may use the keys of any group.
 bool leaves_its_group(const ShardEnv& env, const Request& request);
-// Returns the node that WAIT must ask about a write that `leader` has made.
+// Returns the node that WAIT must ask about a write that `leader` has made. For a majority write
+// this is WrittenSlots::kLeader, which stands for whichever node leads the slot by then.
 std::optional<object::NodeId> writer_for_wait(const ShardEnv& env,
                                               const std::optional<object::NodeId>& leader,
                                               coordinator::QuorumChoice quorums);

@@ -15,8 +15,8 @@
 namespace quorate::redis {
 
 // A read needs the leader lease. A write does not, because its commit proves that it has read
-// current values; if it changes nothing, it runs again after a quorum read. A request that may
-// publish messages must not run twice, so it needs the lease even if it writes.
+// current values; a write without the lease that changes nothing is repeated after a quorum read. A
+// write that may publish messages must not run twice, so it needs the lease too.
 bool DirectRequests::admits(const Request& request) {
   using Need = coordinator::Admission::Need;
   const CommandSpec& spec = *request.spec;
@@ -115,8 +115,8 @@ void DirectRequests::release(const Commit& commit) {
   }
 }
 
-// The reply is held until these messages are delivered, so that the client's next PUBLISH cannot
-// overtake them on another node.
+// Holds the reply until the messages that its request has published are delivered, so that the
+// client's next PUBLISH cannot overtake them on another node.
 void DirectRequests::release_after_messages(const Commit& commit, const Client& client,
                                             PendingReply& place, std::string_view reply) {
   TurnEffects& effects = env_.effects();

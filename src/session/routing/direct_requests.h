@@ -32,8 +32,9 @@ class DirectRequests {
   // Whether the request is a read that may see an uncommitted write. If that write misses its
   // quorum, the read must be repeated, which is only possible in a RoutedBatch.
   bool may_need_retry(const Request& request) const;
-  // `unanswered` is a counter of the connection, which is decremented when the reply is delivered.
-  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn.
+  // Runs the request now. If the outcome is `ran`, the reply goes to `place` after the commit, and
+  // the connection's counter `unanswered` is then decremented. REQUIRES: admits() has just returned
+  // true, and end_turn() follows in this pass of the event loop.
   Outcome run(Connection& connection, const Request& request, PendingReply& place,
               size_t& unanswered, std::function<Finish()> defer);
   void end_turn();

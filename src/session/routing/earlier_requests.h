@@ -16,9 +16,9 @@ class EarlierRequests {
   }
   // Notes a script that may use the keys of any group.
   void add_script() { has_script_ = true; }
-  // Every command waits for earlier scripts. A command that hands on work, such as a push to a job
-  // queue, also waits for earlier writes, which may store the job's data. It does not wait if all
-  // of those are the same command as itself, as in a bulk load.
+  // Whether `later` must wait for the earlier requests. It always must after add_script(). A
+  // command that hands on work, such as a push to a job queue, also waits for writes, which may
+  // store the job's data, unless they are all the same command as `later`, as in a bulk load.
   bool must_precede(const CommandSpec& later) const {
     return has_script_ ||
            (later.has(command_flag::kHandsOnWork) && only_write_.value_or(&later) != &later);

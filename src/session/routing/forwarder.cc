@@ -18,7 +18,8 @@ namespace {
 using cluster::CallFailure;
 using coordinator::ReceiptClient;
 
-// A call takes no further batch at this size. A larger batch travels alone, which saves a copy.
+// An RPC to another node collects batches until it has this size. A batch of at least this size
+// gets an RPC of its own, which saves a copy.
 constexpr size_t kCallBytes = size_t{64} << 10;
 // The timeout of a call with a script. It can be long, because a running script yields, so its node
 // keeps answering probes and a failure is still detected.
@@ -71,8 +72,8 @@ void Forwarder::send(std::shared_ptr<RoutedBatch> batch) {
   const unsigned shard = batch->destination().shard;
   if (shard == env_.shard()) return send_from_here(std::move(batch));
   all_.post(shard, [batch = std::move(batch)](Forwarder& there) mutable {
-    // A batch for this node waits while the turn's journal batch is full. That includes a batch of
-    // reads, which must not overtake its connection's writes.
+    // A batch for this node waits if the shard has written its limit for this pass of the event
+    // loop. So does a batch of reads, which must not overtake its connection's writes.
     if (batch->destination().node || there.turn_limit_.has_room())
       return there.send_from_here(std::move(batch));
     there.turn_limit_.wait(
@@ -121,9 +122,9 @@ void Forwarder::add_to_call(std::shared_ptr<RoutedBatch> batch) {
   }
 }
 
-// Adds the batch to the call. It returns false, and hands the batch back for a retry, if the
-// leader's term is not known yet but soon will be. A receipt needs that term, and without one a
-// lost response or a commit timeout would end in -UNCERTAIN.
+// Adds the batch to the call. If the leader's term is not known yet but soon will be, it instead
+// returns false and hands the batch back for a retry. The term is needed to look up the batch's
+// recorded replies (its receipt) after a lost response, which would otherwise end in -UNCERTAIN.
 bool Forwarder::join(Call& call, std::shared_ptr<RoutedBatch> batch) {
   const uint64_t group = batch->may_have_receipt ? batch->destination().group : 0;
   const auto known =
@@ -168,8 +169,8 @@ void Forwarder::send_alone(std::shared_ptr<RoutedBatch> batch) {
   start_call(call, call->claims.empty() ? forward_batch : forward_with_receipt, only.message());
 }
 
-// If the call fails before it is sent, its batches learn that in a later task. This turn may
-// already have been flushed, so their retries could not leave in it.
+// Sends the call. If it fails before it is sent, its batches learn that in a later task, because
+// this pass of the event loop may already have called flush(), and would not send their retries.
 void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerService service,
                            std::string_view body) {
   using cluster::CallTimeout;
@@ -201,8 +202,8 @@ void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerServi
 
 // ---- responses
 
-// The next batches are prefetched, because they were allocated a round trip ago and have left the
-// CPU cache since.
+// Passes each response to its batch. The next batches are prefetched, because they were allocated a
+// round trip ago and have left the CPU cache since.
 void Forwarder::on_responses(Call& call, std::string_view responses) {
   constexpr size_t kPrefetchDistance = 3, kPrefetchedLines = 5;
   for (object::ByteReader in(responses); in.remaining() != 0;) {

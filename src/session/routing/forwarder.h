@@ -29,7 +29,8 @@ class Forwarder {
   Forwarder(DispatchEnv& env, Sharded<Forwarder> all, TurnLimit& turn_limit)
       : env_(env), all_(all), turn_limit_(turn_limit) {}
 
-  // REQUIRES: the batch is not empty, and flush() follows in this turn.
+  // Runs the batch on its shard of this node, or queues it for its node. REQUIRES: the batch is not
+  // empty, and flush() follows in this pass of the event loop.
   void send(std::shared_ptr<RoutedBatch> batch);
   void flush();
 

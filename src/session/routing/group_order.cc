@@ -7,10 +7,10 @@
 namespace quorate::redis {
 namespace {
 
-// A client counts as a Redis Cluster client once it has sent keys of this many slots in a row to
-// their leader. Such a client splits its pipelines among the nodes, so its application cannot rely
-// on an order across slots. If this node leads half of the slots, any other client is mistaken for
-// one with a probability below 2^-48.
+// A client counts as a Redis Cluster client once it has used this many different slots, all led by
+// this node, without a slot of another node in between. Such a client splits its pipelines among
+// the nodes, so it cannot rely on an order across slots. If this node leads half of the slots, any
+// other client is mistaken for one with a probability below 2^-48.
 constexpr int kSlotsOfClusterClient = 48;
 
 bool has_weaker_quorums(const cluster::ClusterView& view, const Request& request) {

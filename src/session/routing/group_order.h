@@ -13,7 +13,7 @@ class ShardEnv;
 
 class GroupOrder {
  public:
-  // Decides for the connection's next request. REQUIRES: it has a key, and the node is clustered.
+  // Computes is_kept() for this request. REQUIRES: it has a key, and the node is in a cluster.
   void update(ShardEnv& env, const ClientState& client, const Request& request);
   // Whether a request must wait for the connection's earlier ones in other groups.
   bool is_kept() const { return is_kept_; }

@@ -15,9 +15,9 @@ bool may_overtake(const CommandSpec& spec, bool in_cluster) {
   return spec.group.subject == Subject::connection && !spec.everywhere;
 }
 
-// Whether a command over all keys could miss those that a colocation rule is moving. It then takes
-// the cluster-wide script lock, which stops the move. SCAN needs no lock. Neither do the writes
-// with a handler of their own, which send ordinary requests through internal clients.
+// Whether a command over all keys could miss keys that are moving to other slots after a change of
+// the colocation rules. The caller then runs it under the cluster-wide script lock, which stops the
+// move. SCAN is exempt, and so are writes that send ordinary requests through internal clients.
 bool could_miss_moving_keys(const ShardEnv& env, const CommandSpec& spec) {
   return env.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
          spec.gather != Gather::pages && (spec.gather != Gather::by_handler || !spec.may_write());

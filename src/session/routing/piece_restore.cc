@@ -44,7 +44,8 @@ KeyLock::Reply PieceRestore::release(std::string reply) {
   co_return error.empty() ? reply : error;
 }
 
-// If the lock was lost, the key is removed by whichever node leads it now.
+// If the partly written key cannot be deleted under the lock, because the lock was lost, an
+// ordinary DEL goes to whichever node leads the key now.
 KeyLock::Reply PieceRestore::abort(std::string reply) {
   QUORATE_ASSERT(!has_ended());
   if (lock_.is_prepared()) {

@@ -101,8 +101,8 @@ bool Pipeline::run_directly(const Request& request) {
   return true;
 }
 
-// Takes the reply of a script that has become a distributed transaction. If that transaction is
-// refused, it has had no effect, and the script is routed again.
+// Blocks the connection for a script that has become a distributed transaction, and returns the
+// callback for its reply. A reply such as -TRYAGAIN makes the callback route the script again.
 Finish Pipeline::defer_script(const Request& request) {
   const auto copy = std::make_shared<RequestCopies>(request);
   return [this, copy,
@@ -118,7 +118,7 @@ Finish Pipeline::defer_script(const Request& request) {
 
 // ---- batches
 
-// Returns null if the request must wait for a batch with another destination than `to`.
+// Returns the unsent batch for `to`, or null if the request must wait for a batch sent elsewhere.
 RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& leader,
                                      const Destination& to) {
   if (order_.follows_other_batch(request, leader, &to)) return nullptr;
@@ -180,7 +180,7 @@ void Pipeline::end_batch(RoutedBatch& batch, const BatchRun* run) {
 
 // ---- sending requests again
 
-// Receives the reply to a request that was refused, and then ran alone.
+// Receives the reply to a request that is retried outside a batch, usually as a transaction.
 class Pipeline::TransactionSink final : public ReplySink {
  public:
   TransactionSink(Pipeline& pipeline, Recipient recipient)
@@ -226,8 +226,8 @@ void Pipeline::send_retries() {
       retry.recipient.deliver(connection_, RetryQueue::kUnreachable);
       continue;
     }
-    // A retried request waits during a pause, unless it has a sink. It is then a part of an
-    // operation that has already begun.
+    // A retried request waits during a ClientPause. One with a sink does not, because it belongs to
+    // a larger operation that has already begun.
     const bool is_paused = retry.recipient.sink == nullptr &&
                            pause.applies_to(request.spec->may_write()) && !pause.exempts(request);
     const bool runs_alone =

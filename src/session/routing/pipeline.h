@@ -32,8 +32,8 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
 
   // Makes the connection's own pipeline.
   Pipeline(Connection& connection, const RoutingServices& services, RunAlone run_alone);
-  // Makes a pipeline for the parts of one operation, for which the connection waits. It has its own
-  // RetryQueue, because the operation may itself be a request that `root` is retrying.
+  // Makes a pipeline for the sub-requests of one operation, such as the single keys of an MGET. It
+  // has its own RetryQueue, because the operation may itself be a request that `root` is retrying.
   Pipeline(Pipeline& root, Receipts receipts);
 
   GroupOrder& group_order() { return groups_; }
@@ -43,12 +43,12 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
   // Whether all unanswered requests wait at this node for the end of a ClientPause.
   bool is_paused() const { return is_paused_ && order_.empty(); }
 
-  // Returns false if the request must wait for earlier ones.
-  // REQUIRES: fits_into_batch(), and !is_stalled().
+  // Runs the request on this shard, or adds it to a batch. Returns false if it must first wait for
+  // earlier requests. REQUIRES: fits_into_batch(), and !is_stalled().
   bool start(const Request& request);
   // On a lone node, starts a request with one key at the shard of that key.
   void start_on_shard(const Request& request);
-  // Adds a request that need not wait for any other.
+  // Adds the request to the batch for `to`, without checking whether it overtakes earlier requests.
   void add(const Request& request, const Destination& to, Recipient recipient);
   // Sends the batches that have been filled.
   void flush() {
@@ -84,7 +84,7 @@ class Pipeline final : public BatchSender, public std::enable_shared_from_this<P
   ShardEnv& env_;
   const RoutingServices& services_;
   Pipeline& root_;
-  // Only the root's instances of these three are used.
+  // These three members are used only in the connection's own pipeline, `root_`.
   RunAlone run_alone_;
   GroupOrder groups_;
   BatchId last_batch_;

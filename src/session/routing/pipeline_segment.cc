@@ -36,8 +36,9 @@ bool PipelineSegment::add(const Request& request) {
   return true;
 }
 
-// Each attempt completes only a prefix of the requests that it tries, and wastes the work for the
-// rest. So the next attempt tries about twice as many as the last one has completed.
+// Runs the requests in order, in several attempts. An attempt may complete only its first few
+// requests, and wastes the work for the rest. So the next attempt takes twice as many requests as
+// were completed, but at least half as many as the last attempt was allowed.
 runtime::Async<bool> PipelineSegment::run() {
   copies_.seal();
   const std::vector<Request> requests(std::from_range, copies_.requests());

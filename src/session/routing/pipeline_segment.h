@@ -29,9 +29,10 @@ class PipelineSegment {
   PipelineSegment(Connection& connection, Pipeline& pipeline)
       : connection_(connection.shared_from_this()), env_(connection.env()), pipeline_(pipeline) {}
 
-  // Returns false if the request does not fit into the segment, and must wait for its end.
+  // Appends a copy of the request. Returns false if the segment is full or cannot run this command;
+  // the request must then wait until the segment has run.
   bool add(const Request& request);
-  // Returns whether the requests had several destinations.
+  // Runs the requests and delivers their replies. Returns whether they had several destinations.
   runtime::Async<bool> run();
 
  private:
@@ -40,7 +41,7 @@ class PipelineSegment {
   Requests same_destination(Requests requests) const;
   size_t writing_batches(Requests requests) const;
   PrefixReplies run_prefix(Requests requests);
-  // `first` is the index of the first request in the segment.
+  // Sends the requests to their leader as one batch. `first` is their offset in the segment.
   PrefixReplies send_batch(Requests requests, size_t first);
 
   const std::shared_ptr<Connection> connection_;

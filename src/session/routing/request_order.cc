@@ -9,8 +9,7 @@
 namespace quorate::redis {
 namespace {
 
-// Whether reads need not see the latest writes, so that nothing is gained by ordering them across
-// keys.
+// Whether the quorums allow stale reads (R = 1, or R + W <= N), so that keys need no common order.
 bool reads_may_be_stale(ShardEnv& env, const Request& request) {
   const cluster::Quorum quorum = request.quorums.in(env.shard_cluster()->view()->quorum());
   return quorum.read == 1 || quorum.read + quorum.write <= quorum.replicas;

@@ -34,11 +34,12 @@ class RequestOrder {
 
   // ---- whether a request may start
 
-  // REQUIRES, of these two: the node is in a cluster.
+  // Whether the request can run on this shard now without overtaking an earlier one: as a local
+  // read, or through DirectRequests. REQUIRES: the node is in a cluster.
   bool may_read_here(const Request& read) const;
   bool may_run_directly(const Request& request) const;
-  // Both say whether the request must wait. A new request may join a batch for `to` if neither is
-  // true. A retried request is older than the direct requests, so only the second applies to it.
+  // Whether the request must wait: for earlier requests that have run on this shard and await their
+  // commit, or for a batch to another destination than `to`. A retry needs only the second check.
   bool follows_direct_requests(const Request& request) const;
   bool follows_other_batch(const Request& request, const Destination& leader,
                            const Destination* to) const;
@@ -49,8 +50,8 @@ class RequestOrder {
 
   // ---- the unanswered requests
 
-  // `in_cluster` says whether the batch was routed by the present cluster view, and not as on a
-  // lone node.
+  // Records a new unanswered batch. `in_cluster` is true if the batch was routed by the present
+  // cluster view, and false if it was routed as on a lone node.
   void add(RoutedBatch& batch, bool in_cluster);
   void add_direct(const Request& request);
   // DirectRequests decrements this count with each reply.

@@ -190,8 +190,9 @@ bool RequestRouter::is_paused() const { return pipeline_->is_paused(); }
 
 bool RequestRouter::is_stalled() const { return has_segment_ || pipeline_->is_stalled(); }
 
-// A read runs as on a lone node if this shard leads its keys or holds read leases on them, none of
-// them has a write in flight, and it overtakes no earlier request of its connection.
+// Whether the request is a plain read that this shard can answer at once. The shard must lead the
+// keys or hold read leases on them, the keys must be in memory, unlocked and without a write in
+// flight, and the read must overtake no earlier request of its connection.
 bool RequestRouter::can_read_locally(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() || spec.quorums != nullptr || !request.quorums.empty() ||
@@ -251,7 +252,7 @@ bool RequestRouter::begins_segment(const Request& request) {
   return has_segment_;
 }
 
-// The segment keeps the connection alive, and with it this router.
+// `this` stays valid, because the segment holds a reference to the connection that owns it.
 runtime::Async<void> RequestRouter::run_segment(std::unique_ptr<PipelineSegment> segment) {
   const bool had_several_groups = co_await segment->run();
   has_segment_ = false;

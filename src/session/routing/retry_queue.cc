@@ -13,7 +13,8 @@ constexpr uint64_t kRetryUsMin = 1'000'000;
 
 }  // namespace
 
-// A series of large responses may take long in total, so progress extends the deadline.
+// Counts the replies of a batch. Any reply extends the deadline for retries, unless a request has
+// already timed out, because a series of large responses may take long in total.
 void RetryQueue::note_replies(size_t replies) {
   round_.replies = is_retrying_ ? round_.replies + replies : replies;
   if (replies != 0 && !has_given_up_) deadline_us_ = clock_.monotonic_us() + kTimeoutUs;
@@ -26,8 +27,8 @@ bool RetryQueue::may_retry(BatchEnding why, uint64_t sent_us) {
   }
   round_.has_unfinished = true;
   round_.has_refusal = round_.has_refusal || why != BatchEnding::skipped;
-  // Only a failure counts against the deadline. A skipped request is one if the round had no reply
-  // and no refusal that explains the skip, or it could be sent again for ever.
+  // Only a failed request can time out. A skipped request counts as failed if this round has had no
+  // reply and no refusal that explains the skip, so that it is not resent for ever.
   const bool has_failed =
       why == BatchEnding::refused ||
       (why == BatchEnding::skipped && round_.replies == 0 && !round_.has_refusal);

@@ -53,7 +53,7 @@ class RetryQueue {
 
   explicit RetryQueue(const runtime::Clock& clock) : clock_(clock) {}
 
-  // It is true from the first request that has not run until a round ends with an empty queue.
+  // It is true from the first call of may_retry() until end_round() finds the queue empty.
   bool is_retrying() const { return is_retrying_; }
 
   // ---- when a batch ends
@@ -63,7 +63,7 @@ class RetryQueue {
   // client gets the error.
   bool may_retry(BatchEnding why, uint64_t sent_us);
   void add(Retry retry) { retries_.push_back(std::move(retry)); }
-  // Returns the delay before the next round, or nothing if no request is left.
+  // Ends a round of retries. Returns the delay before the next, or nothing if no request is left.
   std::optional<uint64_t> end_round();
 
   // ---- in a round

@@ -24,8 +24,9 @@ constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
 constexpr std::string_view kUnreachable = RetryQueue::kUnreachable;
 
-// Whether the write may be *loose*, which means that it needs no majority. No election discards a
-// loose write, so a missing receipt would not prove that it has had no effect.
+// Whether the write might succeed without a majority, by a sloppy quorum or one that the client has
+// chosen. Such a write can survive a failover without a record of its reply (a receipt), so a
+// missing receipt would not prove that it has had no effect.
 bool may_be_loose(ShardEnv& env, const Request& request, bool runs_scripts) {
   if (!request.quorums.empty()) return true;
   const cluster::ConflictPolicies& policies = env.shard_cluster()->view()->conflict_policies();
@@ -161,10 +162,10 @@ void RoutedBatch::on_replies(std::string_view response) {
   skip_from(i);
 }
 
-// Delivers the replies that the receipt has recorded, and retries the requests that have not run. A
-// read may have run without a recorded reply, and is retried only if no later request has run. A
-// script may have crashed the leader, unless `has_response`. It is then retried only once, and only
-// if it has completed before.
+// Delivers the replies from the batch's replicated record (its receipt), and retries the requests
+// that have not run. A read without a recorded reply is retried only if no later request has run.
+// Without `has_response` a script may have crashed the leader, so it is retried at most once, and
+// only if the same script has completed before.
 void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool has_response) {
   size_t ran = std::min(replies.size(), items_.size());
   for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {
@@ -186,8 +187,8 @@ void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool h
   }
 }
 
-// Handles a lost response without a receipt. A request is *overtaken*, and is not retried, if a
-// later request of its connection may have changed its keys.
+// Handles a batch whose response is lost and whose replies are not recorded. It finds the requests
+// whose keys a later request of the connection may have changed, because those must not be retried.
 void RoutedBatch::on_no_response(ChangedKeys later) {
   later.any = later.any || is_overtaken_;
   std::vector<bool> is_overtaken(items_.size());
@@ -202,7 +203,8 @@ void RoutedBatch::on_no_response(ChangedKeys later) {
   for (size_t i = 0; i < items_.size(); ++i) on_reply_lost(i, is_overtaken[i]);
 }
 
-// The request may have run. A read is sent again, unless a later request has overtaken it.
+// Handles a request that may have run, but whose reply is lost. A write or script gets -UNCERTAIN.
+// A read is retried, but gets -TRYAGAIN if a later request may have changed its keys.
 void RoutedBatch::on_reply_lost(size_t i, bool is_overtaken) {
   const Item& item = items_[i];
   if (item.changes || item.runs_scripts) {
@@ -234,7 +236,8 @@ void RoutedBatch::prefetch_places() const {
   }
 }
 
-// `ending` is that of the batch for its last reply, and `complete` for the others.
+// Delivers the reply to request `i`, or notes the request for a retry. `ending` says why the batch
+// stopped if this is its last reply, and is `complete` for the earlier replies.
 void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
   if (!unfinished_.empty()) [[unlikely]]
     return unfinished_.push_back({i, BatchEnding::skipped});

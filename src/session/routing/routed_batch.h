@@ -39,7 +39,7 @@ namespace quorate::redis {
 
 class RoutedBatch;
 
-// Learns how a batch has ended, on the origin. One of the two functions is called once.
+// The callbacks for the end of a batch. Exactly one of them is called, on the connection's shard.
 class BatchSender {
  public:
   virtual ~BatchSender() = default;
@@ -68,15 +68,15 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Whether a request of the batch names the key. Like a Bloom filter, it has false positives.
   bool may_name(const object::Key& key) const { return keys_[key.id() % keys_.size()]; }
   EarlierRequests summary;
-  // The Pipeline sets this for a read whose leader is not the destination.
+  // Whether the batch has a read that goes to a replica instead of to the leader of its key.
   bool has_replica_reads = false;
-  // The Pipeline clears this for a script in a cluster whose writes need no majority.
+  // Whether a lost reply can be recovered. It is false if a write might succeed without a majority.
   bool may_have_receipt = true;
 
-  // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
-  // REQUIRES: !is_sent().
+  // Appends the request. When a write gets its reply, its slots are noted for WAIT (WrittenSlots),
+  // unless it has certainly had no effect. REQUIRES: !is_sent().
   void add(const Request& request, Recipient recipient);
-  // Adds to `keys` those that this batch changes and that `reader` may name.
+  // Adds to `keys` the keys that this batch writes and that the batch `reader` might also use.
   void collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const;
   // Notes that a later batch with writes has ended before this one.
   void note_overtaken() { is_overtaken_ = true; }
@@ -88,7 +88,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   void note_sent() { sent_ = true; }
   BatchSender& sender() const { return *sender_; }
   runtime::Executor& origin() const { return origin_loop_; }
-  // REQUIRES: the destination is a shard of this node.
+  // Hands over the BatchRun that executes the requests. REQUIRES: the destination is on this node.
   std::shared_ptr<BatchRun> take_run() { return std::move(run_); }
   std::string_view message() const { return {message_.data(), message_.size()}; }
   void append_to_message(const coordinator::ReceiptId& id);
@@ -127,7 +127,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     bool has_several_keys = false;
     bool runs_scripts = false;
   };
-  // A request that has not run. `reply` is the client's if it is not retried.
+  // A request to be retried. If the retry is denied, the client gets `reply` (-TRYAGAIN if empty).
   struct Unfinished {
     size_t item = 0;
     BatchEnding why = BatchEnding::skipped;

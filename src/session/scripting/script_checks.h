@@ -9,7 +9,7 @@ namespace quorate::redis {
 
 class AclUsers;
 
-// `spec` is null for an unknown command.
+// Checks everything about a call except ACLs and keys. `spec` is null for an unknown command.
 const char* refusal_of_call(const ShardEnv& env, const Request& script, bool is_read_only,
                             bool has_written, const CommandSpec* spec, Args args);
 // Finds the call's keys in the database that the script has selected. A lone node loads those of

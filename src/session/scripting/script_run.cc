@@ -114,8 +114,9 @@ bool ScriptRun::must_lock_first() const {
          !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
 }
 
-// In a cluster, a script in database 0 that declares no key does not speculate. It was not routed
-// to any leader, so it must lock every key that it uses anyway.
+// Whether the script must first run speculatively: without locks, and such that it can be undone.
+// In a cluster, a script in database 0 that declares no key does not, because it was not routed to
+// any leader and so must lock every key that it uses anyway.
 bool ScriptRun::needs_speculation() const {
   if (env_.clustered()) return !request_.keys.empty() || request_.db != 0;
   return env_.shards() > 1 || env_.placement().is_changing() ||
@@ -131,7 +132,7 @@ bool ScriptRun::speculate() {
   return false;
 }
 
-// Runs the script to its end and returns true, or abandons the speculation.
+// Runs the script and returns true if it ends. If it would have to wait, abandons the speculation.
 bool ScriptRun::run_within(Speculation& speculation) {
   speculation_ = &speculation;
   begin();
@@ -301,7 +302,8 @@ void ScriptRun::call(lua_State* lua) {
   push_reply(lua, call_reply_);
 }
 
-// Whether the call uses keys that a colocation rule has yet to move. The script then needs the
+// Whether the command may use keys that have yet to move to other slots after a change of the
+// colocation rules. If so, this sets uses_undeclared_, so that the script takes the cluster-wide
 // script lock, under which keys move. Its declared keys have normally moved before it began.
 bool ScriptRun::meets_moving_keys(const CommandSpec& spec) {
   const bool meets =
@@ -361,8 +363,7 @@ bool ScriptRun::is_available_without_lock(const object::Key& key) {
   return true;
 }
 
-// Returns whether the command needs locks, so that others see it and the script's other changes as
-// one.
+// Whether the script needs locks to call this command atomically with its other commands.
 bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   // A speculation ends at a command without keys that writes or needs other shards or nodes. It can
   // undo only changes of named keys, and it cannot wait.

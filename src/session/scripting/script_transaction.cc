@@ -137,7 +137,8 @@ Async<runtime::Status> ScriptRun::lock() {
   co_return status;
 }
 
-// Aborts the transaction, to take the script lock or because a slot has changed its leader.
+// Aborts the transaction and resets the script, so that it runs again from its beginning. That is
+// needed to take the cluster-wide script lock, and after a slot has changed its leader.
 Async<void> ScriptRun::start_over() {
   drop_thread();
   state_ = State::awaits_keys;

@@ -36,8 +36,8 @@ class ReceiptClient {
   // REQUIRES: the parts outlive it.
   explicit ReceiptClient(const ShardElectionParts& parts) : parts_(parts) {}
 
-  // Reserves numbers for batches to this leader, or returns nothing if its term is unknown. The
-  // caller must pass the claim to close() or recover().
+  // Reserves numbers for batches to this leader. Returns nothing if its term is unknown, `group` is
+  // 0, or W is not exactly a majority. The caller must pass the claim to close() or recover().
   std::optional<Claim> open(uint64_t group, const object::NodeId& leader);
   // Like open(), for a blocking command, whose claim may stay open for long. The claim gets a
   // sender ID of its own, because the replicas keep all later receipts of a sender while one claim
@@ -45,7 +45,7 @@ class ReceiptClient {
   std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& leader);
   // Whether open() failed only because the leader's term is not known yet, so that waiting helps.
   bool expects_term(uint64_t group) const;
-  // Calls `done` when the leader has responded, or has failed to.
+  // Asks the leader for its term, for open() to use. Calls `done` after the response or a failure.
   void ask_for_term(uint64_t group, const object::NodeId& leader,
                     std::move_only_function<void()> done);
   // Returns a second claim, for the batch number at `offset` in the range that `claim` has
@@ -77,7 +77,8 @@ class ReceiptClient {
   bool update_term(uint64_t group, const object::NodeId& leader, Sender& sender);
   bool has_majority(uint64_t group) const;
   runtime::Async<void> run_recovery(Claim claim, Recovered done);
-  // Returns the healthy voters, beginning with the leader, or none if they cannot elect one.
+  // Returns the healthy voters, with the leader first. Returns none if the group is still in the
+  // ring but has no healthy majority.
   std::vector<object::NodeId> voters_to_ask(uint64_t group) const;
   runtime::Async<ReceiptResponse> ask_for_receipt(Claim claim, object::NodeId voter);
 

@@ -31,7 +31,7 @@ struct ReceiptRecord {
   std::string_view reply;
 
   void fields(this auto& self, auto& io) { io(self.number, self.index, self.reply); }
-  // Appends the replies of that batch to `replies`, and returns whether there are any.
+  // Appends the replies of batch `number` in `records` to `replies`. Returns whether it added any.
   static bool collect(std::string_view records, uint64_t number, RecordedReplies& replies);
 };
 

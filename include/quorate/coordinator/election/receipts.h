@@ -34,7 +34,7 @@ class TermLog;
 
 class Receipts {
  public:
-  // Longer replies are not recorded. A read can usually be repeated instead.
+  // A longer reply is recorded as an empty string. A read can usually be repeated instead.
   static constexpr size_t kWriteReplyBytesMax = size_t{8} << 20,
                           kReadReplyBytesMax = size_t{16} << 10;
 
@@ -48,7 +48,8 @@ class Receipts {
   // Whether the batch names the term in which this node is the leader, or is about to be.
   bool is_of_term(const ReceiptId& id) const;
   bool may_run(const ReceiptId& id);
-  // REQUIRES: the request has run in this turn, and all before it in the batch were recorded.
+  // Records the reply to request `index` of the batch, for replication with the next log entry.
+  // REQUIRES: it ran in this event loop pass, and all earlier requests of the batch were recorded.
   void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
 
   // ---- for Group and Voter
@@ -56,11 +57,12 @@ class Receipts {
   // before the restart. Later calls do nothing. REQUIRES: recovery has ended, and no ballot was
   // promised since the start.
   void begin();
-  // Adds the receipts since the previous turn to the header. They are valid until the next call.
+  // Puts the replies recorded since the previous log entry into the header, and stores them in
+  // log(). The header points into a buffer that is valid until the next call.
   void attach(TurnHeader& header, bool is_strict);
   // Stores the receipts of a turn that this replica has accepted.
   void accept(const TurnHeader& header);
-  // Notes that this replica has copied changes of the term without their receipts.
+  // Marks the term's recorded replies as lost, as this replica has copied changes without them.
   void forget(const storage::Ballot& term) { log_ = ReceiptLog(term, UINT64_MAX); }
   // Stores the receipts that this node has taken over as a new leader. Until it sends a turn of its
   // own, it includes them in its votes, so that the next leader gets them too.

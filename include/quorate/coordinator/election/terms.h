@@ -70,7 +70,8 @@ class Terms {
   // times a second while the IntentTable has records.
   virtual void on_change(std::function<void()> callback) = 0;
 
-  // REQUIRES: it is called before the first election, and `observer` outlives the last turn.
+  // Sets the observer of this node's terms. REQUIRES: no election has run yet, and `observer`
+  // outlives the last log entry that is sent.
   virtual void set_observer(TermObserver& observer) = 0;
 
   // Replicates an intent or an outcome of two-phase commit with the current turn. An election may

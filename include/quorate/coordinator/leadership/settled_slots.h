@@ -26,8 +26,9 @@ namespace quorate::coordinator {
 
 class SettledSlots {
  public:
-  // How long commands wait for a slot, counted from when it became unsettled. A node that has come
-  // back may consider itself the leader for up to a second before the other nodes learn of it.
+  // How long commands wait for a leader to catch up on a slot, counted from when that became
+  // necessary. A node that has come back may consider itself the leader for up to a second before
+  // the other nodes learn of it.
   static constexpr uint64_t kWaitUs = 1'000'000;
 
   using Done = std::move_only_function<void(runtime::Status)>;
@@ -48,15 +49,16 @@ class SettledSlots {
   SettledSlots(Parts parts, unsigned shard, unsigned shards);
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Starts to settle a claimed slot at once, ahead of the queue, because a command waits for it.
+  // Pulls the slot from the other replicas ahead of the queue, because a command waits for it. Does
+  // nothing unless claimed(slot), or if a pull is running, is unnecessary or has just failed.
   void hurry(uint16_t slot);
-  // Unsettles all slots that are shared with the node, because it may have changed them.
+  // Requires a new catch-up of all slots shared with the node, because it may have changed them.
   void doubt(const object::NodeId& node);
-  // Unsettles the slots, because any node may have changed any of them.
+  // Requires a new catch-up of the slots, because any node may have changed any of them.
   void doubt_all(const object::SlotSet& slots = object::SlotSet::all());
   // Retries the failed claims and pulls now, because the cause of their failure may be gone.
   void retry_now();
-  // Call it at the end of each turn (a pass of the event loop), after its changes were sent.
+  // Advances the slots' states. Call it after each event loop pass, once its changes were sent.
   void end_turn() {
     if (!unclaimed_.empty() || !pulled_.empty()) advance();
   }
@@ -64,14 +66,14 @@ class SettledSlots {
   bool settled(uint16_t slot) const { return settled_.contains(slot); }
   const object::SlotSet& all() const { return settled_; }
   bool claimed(uint16_t slot) const { return claimed_[slot]; }
-  // Returns a number that changes whenever the slot is unsettled.
+  // Returns a number that changes whenever the slot needs a new catch-up.
   uint32_t generation(uint16_t slot) const { return generation_[slot]; }
-  // Whether the slot is settled, or became unsettled so recently that a command should wait for it.
+  // Whether this leader has caught up on the slot, or began so recently that a command should wait.
   bool may_settle(uint16_t slot) const { return settled_.contains(slot) || is_fresh(slot); }
-  // Whether the slot is unclaimed, but only so recently that a command should wait for the claim.
+  // Whether this leader may not order the slot's writes yet, and commands should still wait for it.
   bool worth_waiting(uint16_t slot) const { return !claimed_[slot] && is_fresh(slot); }
-  // These two call `task` in a later turn, once the slot is claimed or settled respectively, or
-  // when the wait times out.
+  // These two call `task` later, once claimed(slot) or settled(slot) respectively is true. They
+  // also call it when the wait times out, or this node no longer leads the slot.
   void when_claimed(uint16_t slot, runtime::Task task);
   void when_settled(uint16_t slot, uint64_t timeout_us, runtime::Task task);
   size_t count() const { return settled_.size(); }
@@ -82,7 +84,7 @@ class SettledSlots {
   // The bounds of the retry backoff. It begins low, because commands wait during a failover.
   static constexpr uint64_t kRetryFirstUs = 10'000, kRetryUs = 200'000;
 
-  // A slot with the generation that it had when it was claimed.
+  // A slot with its generation() when the catch-up was queued, by which stale results are ignored.
   struct SlotVersion {
     uint16_t slot = 0;
     uint32_t generation = 0;
@@ -116,16 +118,16 @@ class SettledSlots {
   object::SlotSet settled_;
   std::bitset<object::kSlots> claimed_;
   std::bitset<object::kSlots> queued_;  // in unclaimed_ or refused_
-  std::vector<uint32_t> generation_;    // counts how often a slot was unsettled
-  std::vector<uint64_t> since_us_;      // by slot: when its current unsettled period began
+  std::vector<uint32_t> generation_;    // by slot: how often it needed a new catch-up
+  std::vector<uint64_t> since_us_;      // by slot: since when it has needed a catch-up
   std::vector<Waiter> waiters_;         // in order of arrival
   std::unique_ptr<runtime::Timer> wait_timer_;
   uint64_t wait_timer_due_us_ = 0;
-  std::vector<uint16_t> unclaimed_;  // They are claimed at the end of the turn.
+  std::vector<uint16_t> unclaimed_;  // advance() calls Parts::claim for these.
   std::vector<uint16_t> refused_;    // Their claims must be retried.
   std::deque<SlotVersion> unpulled_;
   std::vector<SlotVersion> failed_;       // Their pulls must be retried.
-  std::vector<SlotVersion> pulled_;       // They are settled at the end of the turn.
+  std::vector<SlotVersion> pulled_;       // pulled; advance() adds them to settled_
   std::bitset<object::kSlots> settling_;  // A pull of the current generation is running.
   std::bitset<object::kSlots> failing_;   // in failed_
   size_t settling_count_ = 0;

@@ -37,7 +37,7 @@ namespace quorate::coordinator {
 class WriteBarrier {
  public:
   virtual ~WriteBarrier() = default;
-  // The turn's changes were written to the journal, which now ends at `position`.
+  // Starts to replicate the changes just written to the journal, which now ends at `position`.
   virtual void end_turn(uint64_t position) = 0;
   // Returns the journal position from which changes still wait for their write quorum. Every change
   // before it has committed or timed out.
@@ -65,7 +65,7 @@ class ShardScheduler {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
-  // Whether recovery after a crash may undo an unfinished transaction. In a cluster it may not,
+  // Whether crash recovery is allowed to undo an unfinished transaction. In a cluster it is not,
   // because other nodes have its changes already. Linked regions are no obstacle, because they get
   // the changes only when the transaction has ended.
   bool may_undo_transactions() const { return alone_ || !store_.replicated(); }
@@ -88,17 +88,18 @@ class ShardScheduler {
   // Posts `task` to `receiver` once all of this shard's changes so far are journaled, and in a
   // cluster have committed or timed out, so that a reply may show them.
   void after_turn(runtime::Executor& receiver, runtime::Task task);
-  // Like after_turn() on this shard, but waits only for those replica sets. REQUIRES: `sets` != 0.
+  // Like after_turn(), but runs `task` on this shard, and waits only for the write quorums of the
+  // given sets of replicas. REQUIRES: `sets` != 0.
   void after_turn_in(ReplicaSets sets, runtime::Task task);
   // Calls `task` on this shard once the journal has everything that was changed so far, as durably
   // as appendfsync demands. It does not wait for other nodes.
   void after_journal(runtime::Task task);
   // Like after_journal(), but waits for an fsync whatever appendfsync says.
   void when_synced(runtime::Task task);
-  // REQUIRES: the barrier outlives this object, or is reset to null first.
+  // Makes replies wait for replication too. REQUIRES: the barrier outlives this, or is reset first.
   void set_barrier(WriteBarrier* barrier) { barrier_ = barrier; }
-  // Writes the turn's batch to the journal, hands the turn to the barrier, and runs the tasks that
-  // need not wait any longer.
+  // Ends a pass of the event loop: writes its changes to the journal, starts to replicate them, and
+  // runs the tasks that need not wait any longer.
   runtime::Status end_turn();
   // The journal position up to which replies may show changes. A reply about a change that has
   // timed out must be replaced by an error (WriteQuorumTracker::timed_out).

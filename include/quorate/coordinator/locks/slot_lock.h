@@ -30,11 +30,12 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   using Taken =
       std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotLock>&)>;
 
-  // If `is_atomic` is false, a crash may keep only some of the changes, and checkpoints do not wait
-  // for the lock. REQUIRES: the names that `keys` point to stay valid until all slots are locked.
+  // Prepares a lock on the slots of `keys`; take() acquires it. If `is_atomic` is false, a crash
+  // may keep only some of the changes, and checkpoints do not wait for the lock. REQUIRES: the
+  // names that `keys` point to stay valid until all slots are locked.
   SlotLock(ShardScheduler& origin, std::span<const object::Key> keys,
            SlotLockTable::Stay stay = SlotLockTable::Stay::brief, bool is_atomic = true);
-  // Locks all slots, and loads no keys.
+  // Prepares a lock on all slots, for which take() loads no keys.
   explicit SlotLock(ShardScheduler& origin);
 
   // Calls `taken` on the origin shard once all slots are locked, possibly at once. The lock keeps
@@ -55,12 +56,12 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
     visit->changed = shard.store().log().end_part() || visit->changed;
   }
   // Adds the origin shard's changes since `mark` (ChangeLog::mark()) to the transaction. REQUIRES:
-  // all slots are locked, and the mark was taken in this turn.
+  // all slots are locked, and the mark was taken in this pass of the event loop.
   void adopt_changes_since(uint64_t mark);
   // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();
   // Releases all locks, and returns whether the transaction changed anything. If it did, its reply
-  // must wait for the end of this turn. A lock on all slots does not track changes, so its caller
+  // must wait for the next journal write. A lock on all slots does not track changes, so its caller
   // reports them in `changed`. REQUIRES: all work has ended, and replies may show its changes.
   bool end(bool changed = false);
 
@@ -88,8 +89,8 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   ShardScheduler& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
   const bool is_atomic_ = true;
-  // The ID by which recovery undoes the transaction if a crash interrupts it. It is 0 if recovery
-  // must not, as in a cluster.
+  // The ID by which recovery undoes the transaction if a crash interrupts it. It is 0 if the
+  // transaction is not atomic or must not be undone, as in a cluster.
   const uint64_t transaction_id_ =
       is_atomic_ && origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
   bool all_slots_ = false;  // all slots are locked
@@ -98,7 +99,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   Taken taken_;
   std::vector<Visit> visits_;
   size_t next_ = 0;
-  // The number of visited shards that have yet to journal the end of the transaction.
+  // The number of visited shards that have yet to fsync the end of the transaction.
   std::shared_ptr<std::atomic<size_t>> unsynced_;
 };
 

@@ -60,7 +60,7 @@ class QuorumReads {
     uint64_t failed = 0;
   };
 
-  // Serves PeerService::quorum_read from now on. REQUIRES: the parts outlive it.
+  // Serves PeerService::quorum_read from now on. REQUIRES: the objects in `parts` outlive this one.
   QuorumReads(Parts parts, QuorumReadSettings settings);
   QuorumReads(const QuorumReads&) = delete;
   QuorumReads& operator=(const QuorumReads&) = delete;
@@ -71,7 +71,7 @@ class QuorumReads {
   // The error begins with NOQUORUM or TRYAGAIN. REQUIRES: this node is a replica of the key, the
   // key is in memory or does not exist, and `key.name` stays valid until then.
   void check(const object::Key& key, unsigned read_quorum, ShardScheduler::Run done);
-  // Sends the turn's requests, one batch per replica.
+  // Sends the requests of this pass of the event loop, one batch per replica, and hedges late ones.
   void end_turn();
   // Whether W is at most 2, so that a value on this node and one other needs no more read repair.
   bool two_copies_are_quorum() const { return view_->quorum().write <= 2; }
@@ -131,7 +131,7 @@ class QuorumReads {
   const Parts parts_;
   const QuorumReadSettings settings_;
   std::shared_ptr<const cluster::ClusterView> view_;
-  std::vector<BatchRef> batches_;          // collected in this turn
+  std::vector<BatchRef> batches_;          // collected in this pass of the event loop
   std::deque<BatchRef> in_flight_;         // in order of sending; some may be complete
   std::unique_ptr<runtime::Timer> hedge_;  // runs while batches are in flight
   std::vector<CheckRef> later_;

@@ -70,21 +70,24 @@ class ReadLeaseGrantor {
   ReadLeaseGrantor(const ReadLeaseGrantor&) = delete;
   ReadLeaseGrantor& operator=(const ReadLeaseGrantor&) = delete;
 
-  // The first view revokes the leases that this node may have granted before it restarted.
+  // Sets the cluster view, and revokes all leases if the ring or the leader of a leased slot has
+  // changed. The first view revokes those that this node may have granted before it restarted.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   void set_enabled(bool enabled);
-  // REQUIRES: called after the turn's changes were sent.
+  // Schedules commit notices for the holders, and resumes the tasks of after_holders(). REQUIRES:
+  // the changes of this pass of the event loop have been sent.
   void end_turn();
 
-  // Revokes the leases on a slot that a repair or another node's write has changed.
+  // Reports that a repair or another node's write has changed the slot. If any replica has a lease
+  // on that slot, all leases of this shard are revoked, and fenced() becomes true.
   void merged(uint16_t slot);
   // Whether this node waits for revoked leases to end. A holder may then lack a change that is
   // here, so the node must run no command, cast no vote, and acknowledge nothing.
   bool fenced() const { return fenced_; }
-  // Runs `task` when the node is not fenced and all holders have the turn; at once if that is so.
+  // Runs `task`, perhaps at once, when !fenced() and all lease holders have the log up to `turn`.
   void after_holders(uint64_t turn, runtime::Task task);
 
-  // Returns the stamp for the message that carries the turn to a holder.
+  // Returns the lease id and the commit index for the message that carries `turn` to a holder.
   LeaseStamp stamp(const object::NodeId& holder, uint64_t turn);
 
   size_t holders() const { return holders_.size(); }
@@ -95,7 +98,7 @@ class ReadLeaseGrantor {
     uint64_t term = 0;
     object::SlotSet slots;
     bool revoked = false;   // the revocation is sent, but not confirmed yet
-    uint64_t notified = 0;  // the last committed turn that the holder was told of
+    uint64_t notified = 0;  // the last commit index that the holder was told
     std::unique_ptr<runtime::Timer> expiry, retry;
   };
   struct Waiter {

@@ -42,9 +42,9 @@ class ReadLeaseHolder {
 
   // Whether this node may request leases at all.
   bool usable() const { return usable_; }
-  // Whether the local copy of the key is the latest committed one. If there is no lease yet, one is
-  // requested. REQUIRES: the key belongs to this shard, and `now_us` is not earlier than the
-  // arrival of the client's request.
+  // Whether a read lease guarantees that the local copy of the key is the latest committed one. If
+  // there is no lease yet, one is requested. REQUIRES: the key belongs to this shard, and `now_us`
+  // is not earlier than the arrival of the client's request.
   bool may_read(const object::Key& key, uint64_t now_us);
   // Returns the slots of which the local copy has every committed change, and perhaps pending ones.
   // Leases are requested from all leaders. REQUIRES: `now_us` is as for may_read().
@@ -52,11 +52,12 @@ class ReadLeaseHolder {
   // Whether the slot's leader has granted a lease that is still valid, on any of its slots.
   bool has_lease_from_leader(uint16_t slot) const;
 
-  // Takes note of the commit that the leader reports with a message of changes.
+  // Advances the lease's commit index to the one that the leader has sent with its changes.
   void received(const object::NodeId& from, const LeaseStamp& stamp);
-  // Returns true, and marks the key as pending, if the change comes from a leader under its lease.
+  // Returns whether the change comes from the leader under the current lease. If so, its key is not
+  // read here until the change has committed.
   bool note_change(const object::Change& change, uint64_t key_hash, const ChangeSender& from);
-  // Drops the lease on a slot that has changed otherwise, for example by a repair.
+  // Stops local reads of a slot that was changed outside the leader's log, as by a repair.
   void merged(uint16_t slot);
 
   // The number of slots that may be read under a lease now.

@@ -13,7 +13,7 @@ namespace quorate::coordinator {
 
 class ReplicaReads final : public ReadLeaseObserver {
  public:
-  // REQUIRES: the replicator receives nothing after this is destroyed.
+  // Registers with the replicator. REQUIRES: no message arrives after this object is destroyed.
   explicit ReplicaReads(const ReadLeaseParts& parts) : grants_(parts), leases_(parts) {
     parts.replicator.set_lease_observer(*this);
   }

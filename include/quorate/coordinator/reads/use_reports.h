@@ -33,7 +33,7 @@ struct UseReport {
 
 class UseReports final : private storage::UseObserver {
  public:
-  // A batch is sent this long after its first use, and has each key once.
+  // A batch of reports is sent this long after its first key access, and has each key once.
   static constexpr uint64_t kBatchUs = 50'000;
   // Until a batch has this many keys, every use is reported. After that, a key is added only for
   // its first use in a period of several seconds.
@@ -41,7 +41,7 @@ class UseReports final : private storage::UseObserver {
   // Longer keys are not reported.
   static constexpr size_t kKeyBytesMax = size_t{64} << 10;
 
-  // REQUIRES: all outlive it.
+  // Receives other nodes' reports from now on. REQUIRES: the arguments outlive this object.
   UseReports(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store);
   ~UseReports() override;
   UseReports(const UseReports&) = delete;

@@ -20,8 +20,8 @@ class LinkedRegions {
   virtual void view_changed() = 0;
   // Reports that the slot has received a new change from another node of this region.
   virtual void merged(uint16_t slot) = 0;
-  // Queues an encoded UseReport for the slot's leaders in other regions. REQUIRES: send_uses()
-  // follows in the same task.
+  // Queues an encoded report of a key access (for LRU and LFU) to the slot's leaders in other
+  // regions. REQUIRES: the caller then calls send_uses() before it returns to the event loop.
   virtual void report_use(uint16_t slot, std::string_view report) = 0;
   virtual void send_uses() = 0;
   // Whether a linked region has announced a data format before `format` (cluster/data_format.h).

@@ -33,15 +33,15 @@ class SlotSweep {
   static constexpr uint64_t kEveryUs = 10'000'000;
 
   // `offer` tells a node to catch up with this one. `renew` drops a slot and pulls it from the
-  // other replicas, which have all of it. REQUIRES: the parts outlive it.
+  // other replicas, which have all of it. REQUIRES: `parts` outlives this object.
   SlotSweep(const repair::RepairParts& parts, std::function<void(const object::NodeId&)> offer,
             std::function<void(uint16_t slot)> renew);
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // REQUIRES: this is called before a view with linked regions is set.
   void set_regions(LinkedRegions* regions) { regions_ = regions; }
-  // Sweeps the damaged slots now, because a command needs one. Returns false if no other replica
-  // can ever replace them.
+  // Starts to replace the damaged slots from other replicas, if all members are healthy and no such
+  // attempt is running. Returns false only if there is no other replica.
   bool repair_damage();
 
  private:
@@ -54,8 +54,8 @@ class SlotSweep {
     bool of_cache = false;
     bool too_early = false;      // a replica did not have the changes of most slots yet
     size_t next = 0;             // the index of the next slot to sweep
-    size_t turn_slots = 0;       // how many more slots this turn may sweep
-    uint64_t turn_until_us = 0;  // when this turn must stop sweeping
+    size_t turn_slots = 0;       // how many more slots to sweep before yielding
+    uint64_t turn_until_us = 0;  // when to yield to the event loop
   };
   // A series of rounds that cycles through the slots.
   struct Series {
@@ -100,7 +100,8 @@ class SlotSweep {
   Series regular_, cache_, damaged_;
   uint64_t cache_changes_ = 0;    // the store's count of changes at the last tick
   uint64_t cache_slots_due_ = 0;  // how many slots are due to be checked
-  // A round waits this long after recording its version vectors, so that replicas can catch up.
+  // With eviction, the other members are queried this many timer ticks after the slots' version
+  // vectors were recorded, so that the replicas can catch up.
   unsigned cache_delay_ticks_ = 1, cache_waited_ticks_ = 0;
   // The result of a slot's last sweep.
   struct Swept {

@@ -29,8 +29,8 @@ namespace quorate::coordinator {
 class SlotTransfer {
  public:
   static constexpr uint64_t kRetryUs = 200'000;
-  // The shard reports `copying` as done when a round is this short, or hardly shorter than the one
-  // before.
+  // The first stage of rebalancing, which pulls the new slots repeatedly, is done when one round of
+  // pulls takes at most this long, or is hardly shorter than the one before.
   static constexpr uint64_t kCaughtUpUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 
@@ -51,7 +51,7 @@ class SlotTransfer {
     std::function<bool()> has_handed_over = [] { return true; };
   };
 
-  // Works for shard number `shard` of `shards`. REQUIRES: the parts outlive it.
+  // Works for shard number `shard` of `shards`. REQUIRES: the objects in `parts` outlive this one.
   SlotTransfer(Parts parts, unsigned shard, unsigned shards);
   SlotTransfer(const SlotTransfer&) = delete;
   SlotTransfer& operator=(const SlotTransfer&) = delete;

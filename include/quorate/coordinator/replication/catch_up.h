@@ -49,17 +49,17 @@ class CatchUp {
     repair::SlotPuller& puller;
   };
   // Works for shard number `shard` of `shards`, and serves PeerService::catch_up from now on.
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: everything that `parts` refers to outlives this object.
   CatchUp(Parts parts, unsigned shard, unsigned shards);
   CatchUp(const CatchUp&) = delete;
   CatchUp& operator=(const CatchUp&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Whether the first round with the node since this process started has succeeded.
+  // Whether this node has pulled all slots that it shares with `node` since this process started.
   bool has_met(const object::NodeId& node) const;
   // Whether this node has yet to catch up with some healthy member, not counting joining ones.
   bool behind() const { return behind_; }
-  // In the progress, a slot counts once for each node that it is pulled from.
+  // Returns how many slots have been pulled. A slot counts once for each node that it comes from.
   runtime::ProgressStats progress() const { return progress_.stats(); }
 
  private:

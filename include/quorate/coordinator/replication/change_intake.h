@@ -46,10 +46,10 @@ class ChangeIntake {
 
   // Applies the batch, and calls `done` when the journal has all of it, or when it has failed.
   void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
-  // Like apply_batch(), but applies all changes atomically, after earlier batches of this kind.
-  // `accept` runs just before and may veto that, in which case `done` is not called. `finish` runs
-  // just after, in the same journal batch. If a change of a TTL omits a value that this replica
-  // lacks, nothing is applied and the result is Applied::later.
+  // Like apply_batch(), but applies all changes atomically, after those of earlier apply_whole()
+  // calls. `accept` runs first; if it returns false, nothing is applied and `done` is not called.
+  // `finish` runs just after the changes, in the same journal batch. If a change of a TTL omits a
+  // value that this replica lacks, nothing is applied and the result is Applied::later.
   using Accept = std::move_only_function<bool()>;
   using Finish = std::move_only_function<runtime::Status()>;
   void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done,

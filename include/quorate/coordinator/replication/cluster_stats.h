@@ -28,8 +28,8 @@ struct ClusterStats : ElectionStats {
   uint64_t reads_hedged = 0;                       // keys for which a hedged request was sent
   uint64_t repaired_here = 0, repaired_there = 0;  // keys that read repair updated
   LatencyHistogram read_latency, write_latency;    // until R or W replicas responded
-  uint64_t uncertain_writes = 0;                   // turns that timed out
-  uint64_t led_slots = 0, settled_slots = 0;       // see settled_slots.h
+  uint64_t uncertain_writes = 0;                   // batches of writes that timed out
+  uint64_t led_slots = 0, settled_slots = 0;       // as leader; those of them that are caught up
   uint64_t read_lease_slots = 0;                // slots that this node may read under a read lease
   uint64_t read_lease_revocations = 0;          // counts granted leases that were revoked
   uint64_t slots_to_take = 0, slots_taken = 0;  // while the node joins

@@ -53,11 +53,12 @@ class CopyWaits {
   CopyWaits(const CopyWaits&) = delete;
   CopyWaits& operator=(const CopyWaits&) = delete;
 
-  // `done` may be called before this returns.
+  // Calls `done(true)`, possibly at once, when the log entries up to `turn` have the copies that
+  // `needs` asks for, or `done(false)` after the timeout.
   void wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done);
   bool reached(const Needs& needs, uint64_t turn) const;
-  // Counts the other replicas that have all changes that this shard has made in the slots so far.
-  // `done` may be called before this returns.
+  // Counts the other healthy replicas that have all of this shard's changes so far, and reports the
+  // minimum over the slots. `done` is called, perhaps at once, at `wanted` copies or the timeout.
   using Counted = std::move_only_function<void(unsigned copies)>;
   void count(const CountRequest& request, Counted done);
   // Runs count() on another node. `done` gets nothing if that node does not respond.

@@ -11,7 +11,8 @@
 
 namespace quorate::coordinator {
 
-// `of` names the slot in the error text, for example "the key".
+// Fails if fewer than `write` replicas of the slot are healthy. `of` names the slot in the error
+// text, for example "the key".
 runtime::Status enough_replicas(const cluster::ClusterView& view, uint16_t slot, unsigned write,
                                 std::string_view of);
 // Checks each slot against the cluster's W.

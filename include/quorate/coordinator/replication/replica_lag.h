@@ -14,7 +14,8 @@ class ReplicaLag {
   static constexpr uint64_t kToleratedUs = 100'000;
   static constexpr uint64_t kPenaltyUs = 3'000'000;
 
-  // `overtaken_us` is when another replica acknowledged the same turn, or 0 if none has.
+  // Records an acknowledgement by this replica. `overtaken_us` is when another replica acknowledged
+  // the same log entry, or 0 if none has.
   void acknowledged(uint64_t overtaken_us, uint64_t now_us) {
     if (overtaken_us == 0 || now_us < overtaken_us + kLateUs) {
       late_since_us_ = 0;
@@ -24,8 +25,8 @@ class ReplicaLag {
     if (now_us >= late_since_us_ + kToleratedUs) slow_until_us_ = now_us + kPenaltyUs;
   }
 
-  // `overtaken_us` is when another replica acknowledged the oldest turn that this one has not, or 0
-  // if none has.
+  // Whether the replica counts as slow now. `overtaken_us` is when another replica acknowledged the
+  // oldest log entry that this replica has not, or 0 if none has.
   bool is_slow(uint64_t overtaken_us, uint64_t now_us) const {
     return now_us < slow_until_us_ || (overtaken_us != 0 && now_us >= overtaken_us + kToleratedUs);
   }

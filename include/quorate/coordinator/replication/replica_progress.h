@@ -27,38 +27,37 @@ class ReplicaProgress {
   static constexpr uint64_t kNoTurn = UINT64_MAX;
 
   enum class State : uint8_t {
-    // Changes are sent. The missed range starts at turn 0, which stands for everything that this
-    // node stored before it started.
+    // Changes are sent, but the replica may lack what this node stored before it started. The range
+    // of missed log entries starts at 0, which stands for that data.
     unverified,
-    // Changes are sent. The missed range is empty, so the replica has every turn before the first
-    // unacknowledged one.
+    // Changes are sent, and the replica has every log entry before the first unacknowledged one.
     replicating,
-    // No changes are sent, and none are queued. The missed range has no end.
+    // No changes are sent or queued, so the replica misses every new log entry.
     probing,
-    // Changes are sent again. The missed range ends at the last turn before sending resumed.
+    // Changes are sent again, but the replica may lack log entries from before sending resumed.
     catching_up,
   };
 
-  // `last_turn` is the shard's last turn before the replica was first seen.
+  // `last_turn` is the index of the shard's last log entry before the replica was first seen.
   explicit ReplicaProgress(uint64_t last_turn) : missed_to_(last_turn) {}
 
   State state() const { return state_; }
   // Whether sending was interrupted and the replica has not caught up since.
   bool is_behind() const { return state_ == State::probing || state_ == State::catching_up; }
   bool has_missed_turns() const { return missed_from_ <= missed_to_; }
-  // Whether the replica has acknowledged every message up to the turn, and did not miss the turn.
+  // Whether the replica has acknowledged every message up to this log entry, and did not miss it.
   bool has(uint64_t turn) const {
     return turn < first_unacknowledged_ && (turn < missed_from_ || turn > missed_to_);
   }
 
-  // The oldest turn in the replica's send queue, or kNoTurn if the queue is empty.
+  // The oldest log entry in the replica's send queue, or kNoTurn if the queue is empty.
   uint64_t first_unacknowledged() const { return first_unacknowledged_; }
   void set_first_unacknowledged(uint64_t turn) {
     QUORATE_ASSERT(state_ != State::probing);
     first_unacknowledged_ = turn;
   }
 
-  // The caller drops the send queue, whose turns become missed turns.
+  // Marks all unacknowledged and future log entries as missed. The caller drops the send queue.
   void become_probing() {
     QUORATE_ASSERT(state_ != State::probing);
     missed_from_ = std::min(has_missed_turns() ? missed_from_ : kNoTurn, first_unacknowledged_);
@@ -70,7 +69,7 @@ class ReplicaProgress {
     missed_to_ = last_turn;
     state_ = State::catching_up;
   }
-  // Records that the replica has refused the turn, which will not be sent again.
+  // Records that the replica has refused the log entry, which will not be sent again.
   void miss(uint64_t turn) {
     QUORATE_ASSERT(state_ != State::probing);
     missed_from_ = has_missed_turns() ? std::min(missed_from_, turn) : turn;

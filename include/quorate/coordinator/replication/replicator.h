@@ -46,7 +46,7 @@
 namespace quorate::coordinator {
 
 struct ReplicatorSettings {
-  // A turn that has no quorum after this long times out.
+  // A write that has no quorum after this long times out.
   uint64_t write_timeout_us = 2'000'000;
   uint64_t response_timeout_us = 30'000'000;  // after this, a message is sent again
   uint64_t retry_us = 200'000;  // the delay before resending to an unreachable replica
@@ -102,15 +102,15 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     uint64_t fell_behind = 0;
   };
 
-  // Receives changes from now on. REQUIRES: the parts outlive it.
+  // Receives changes from now on. REQUIRES: the objects in `parts` outlive this one.
   Replicator(Parts parts, ReplicatorSettings settings);
   const ReplicatorSettings& settings() const { return settings_; }
   ~Replicator() override;
 
-  // Sets the replicas for changes made from now on. Pending turns keep their quorums.
+  // Sets the replicas for changes made from now on. Uncommitted earlier ones keep their quorums.
   void set_map(std::shared_ptr<const ReplicaMap> map);
 
-  // Sends the current turn to the slot's replicas even if it has no changes, and makes it need a
+  // Makes the next log entry go to the slot's replicas even if it has no changes, and need a
   // majority as well as W copies. `bytes` estimates what its headers grow by, and is not 0.
   void send_turn(uint16_t slot, size_t bytes);
   // Whether a local change in the slot may still lack its quorum.
@@ -118,7 +118,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     return turn_of_slot_[slot] >= tracker_.first_pending_turn() &&
            turn_of_slot_[slot] >= first_pending_turn(slot);
   }
-  // Returns the first uncommitted turn for which a reply about the slot must wait.
+  // Returns the first uncommitted log entry for which a reply about the slot must wait.
   uint64_t first_pending_turn(uint16_t slot) const {
     return tracker_.first_pending_turn_in(tracker_.set_of_slot(slot));
   }
@@ -130,8 +130,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   InSyncList& in_sync() { return in_sync_; }
   // REQUIRES: `elections` outlives all messages.
   void set_elections(Elections& elections) { elections_ = &elections; }
-  // Sets the treatment of later changes. REQUIRES: if the cluster's W is no majority, the caller
-  // also calls send_turn() for strict changes, so that their turn waits for a majority.
+  // Sets whether later changes need a majority (`strict`). REQUIRES: if the cluster's W is no
+  // majority, the caller also calls send_turn() for strict changes, so that they wait for one.
   void set_treatment(Treatment treatment) { treatment_ = treatment; }
   // Keeps elections from discarding a change that the caller has merged into the store itself,
   // without ChangeReceiver (Tail::protect()).
@@ -140,13 +140,13 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
   // `regions` is null while no other region is linked.
   void set_regions(LinkedRegions* regions) { regions_ = regions; }
-  // While a node holds a read lease, no turn commits before that node has acknowledged it.
-  // REQUIRES: a lease observer is set.
+  // Sets whether the node holds a read lease. While it does, no log entry that is sent to it
+  // commits without its acknowledgement. REQUIRES: a lease observer is set.
   void set_lease_holder(const object::NodeId& node, bool holds);
   // Runs `task` once every holder of a read lease has all local changes of the slots. REQUIRES:
   // those changes have been sent.
   void after_holders(std::span<const uint16_t> slots, runtime::Task task);
-  // Whether the node has missed no turn, and acknowledges about as quickly as the others.
+  // Whether the node has missed no log entry, and acknowledges about as quickly as the others.
   bool keeps_up(const object::NodeId& node) const;
 
   // storage::StoreSubscriber
@@ -196,31 +196,31 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // the cluster's W. Passing kWriteQuorumOfCluster restores the cluster's W.
   static constexpr unsigned kWriteQuorumOfCluster = UINT8_MAX;
   void lower_write_quorum(unsigned write) { needed_max_ = write - 1; }
-  // The number of the turn that carries the latest change. That turn may not be opened yet.
+  // The index of the log entry that carries the latest change. That entry may still be unsent.
   uint64_t turn_of_last_change() const {
     const bool has_unsent = !turn_groups_.empty() || !quorums_before_.empty();
     return tracker_.last_turn() + (has_unsent ? 1 : 0);
   }
-  // Whether no turn up to this one is pending, and every healthy replica has acknowledged them all.
-  // A replica whose oldest unacknowledged message is older than `timeout_us` is not waited for.
+  // Whether the log entries up to `turn` have committed or timed out, and no healthy replica has
+  // one queued. A replica whose oldest queued message is older than `timeout_us` is ignored.
   bool has_delivered(uint64_t turn, uint64_t timeout_us = UINT64_MAX) const;
   // Whether every healthy replica has the changes that timed out.
   bool has_delivered_timed_out() const;
   // Whether every healthy replica has the changes that this node stored before its last restart.
   bool has_delivered_earlier_incarnations() const;
-  // Sends turns to all replicas without the usual batching delay (quorum_peers.h), because a client
-  // waits for more copies than the cluster's W.
+  // Sends changes to all replicas without the usual batching delay (quorum_peers.h) for a while,
+  // because a client waits for more copies than the cluster's W.
   void hurry_copies();
-  // Counts the healthy replicas of the slot that have stored the turn. With `in_term`, a replica
-  // counts only if it also has the writes of earlier leaders.
+  // Counts the other healthy replicas of the slot that have stored the log entry `turn`. With
+  // `in_term`, a replica counts only if it also has the writes of earlier leaders.
   unsigned live_copies(uint16_t slot, uint64_t turn, bool in_term) const;
   // Picks one of the slots for each distinct set of replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
-  // Receives the range [first, end) of turns that may have gained a copy.
+  // Receives the range [first, end) of log entries that may have gained a copy.
   using AcknowledgementListener = std::function<void(uint64_t first, uint64_t end)>;
   void on_acknowledged(AcknowledgementListener listener) { on_acknowledged_ = std::move(listener); }
   const Statistics& statistics() const { return statistics_; }
-  // The time from opening a turn until it committed or timed out.
+  // The time from sending a log entry until it committed or timed out.
   const LatencyHistogram& latency() const { return latency_.histogram(); }
   // Returns the size and the age of the node's queue.
   ClusterStats::Peer stats_of(const object::NodeId& node) const;
@@ -230,7 +230,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   using PeerIndex = WriteQuorumTracker::Peer;
   static constexpr uint64_t kTooFewCopies = UINT64_MAX;
 
-  // The message that carries one turn to one replica.
+  // The message that carries one log entry (turn) to one replica.
   struct Message {
     enum class State : uint8_t {
       queued,        // it must be sent, or sent again
@@ -242,7 +242,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     std::string body = {};
     State state = State::queued;
     bool lacked_base = false;   // The replica has responded to it with Verdict::lacks_base.
-    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
+    uint64_t overtaken_us = 0;  // when another replica acknowledged this entry, or 0
     TurnTerms terms = {};
     std::vector<object::Splice> splices = {};  // large values that are sent with the body, uncopied
 
@@ -254,9 +254,9 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
         : id(node), progress(tracked), changes(actors) {}
     object::NodeId id{};
     ReplicaProgress& progress;     // its state; owned by the tracker
-    object::ChangeWriter changes;  // the changes of the current turn
-    size_t header_bytes = 0;       // If this is not 0, the peer gets the turn even without changes.
-    // The messages in the order of their turns, from the first unacknowledged one on.
+    object::ChangeWriter changes;  // the changes for the next log entry
+    size_t header_bytes = 0;       // If not 0, the next entry is sent even without changes.
+    // The messages in log order, from the first unacknowledged one on.
     std::deque<Message> queue;
     size_t queued_bytes = 0, queued_weight = 0;
     size_t open_calls = 0;         // includes the calls of messages that were dropped
@@ -315,18 +315,18 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   WriteQuorumTracker tracker_;
   std::unique_ptr<QuorumPeers> quorum_peers_;
   std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
-  // The last turn that changed each slot, or kTooFewCopies.
+  // For each slot, the last log entry that changed it, or kTooFewCopies if that had a lowered W.
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
-  uint64_t journaled_turn_ = 0;        // Later turns wait for the local journal.
-  uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
-  uint64_t grace_ends_us_ = 0;         // After a long command, no turn times out before this.
-  std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed
-  // By group: the copies that this turn needs, the local one included.
+  uint64_t journaled_turn_ = 0;        // Later log entries wait for the local journal.
+  uint64_t turn_deadline_us_ = 0;      // the deadline of the newest log entry
+  uint64_t grace_ends_us_ = 0;         // After a long command, no write times out before this.
+  std::vector<uint16_t> turn_groups_;  // the replica groups that the next log entry goes to
+  // By replica group: the copies that the next log entry needs, the local one included.
   std::vector<uint8_t> in_turn_;
-  // The quorums that this turn's changes needed before set_map() replaced the map.
+  // The quorums that the unsent changes needed before set_map() replaced the map.
   std::vector<ReplicaMap::Requirement> quorums_before_;
   mutable uint64_t timed_out_delivered_ = 0;             // caches has_delivered_timed_out()
-  mutable bool earlier_incarnations_delivered_ = false;  // caches that all replicas have them
+  mutable bool earlier_incarnations_delivered_ = false;  // caches true once no replica lacks them
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
   LinkedRegions* regions_ = nullptr;

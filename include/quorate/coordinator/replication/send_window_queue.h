@@ -16,7 +16,7 @@ class SendWindowQueue {
  public:
   using Slots = boost::container::small_vector<uint16_t, 4>;
 
-  // REQUIRES: both outlive it.
+  // REQUIRES: both arguments outlive this object.
   SendWindowQueue(runtime::Loop& loop, Replicator& replicator);
 
   bool is_open(uint16_t slot) const {

@@ -24,13 +24,13 @@ struct OpenedTurn;
 class TurnTerms {
  public:
   TurnTerms() = default;
-  // Appends the headers for the receiver to `body`, which is empty.
+  // Appends to the empty `body` a header for each of `turns` in whose group `receiver` is a voter.
   TurnTerms(std::span<const OpenedTurn> turns, const object::NodeId& receiver, std::string& body);
 
   bool empty() const { return terms_.empty(); }
-  // Writes each term's commit index (its last committed turn) into the body, before it is sent.
+  // Writes each term's current commit index into the body, before it is sent.
   void update(std::string& body) const;
-  // Whether one of the terms ended before the turn committed, or a move has replaced its group.
+  // Whether a term ended before the log entry committed, or a new ring has replaced its group.
   bool has_ended(uint64_t turn) const;
   void on_acknowledged(const object::NodeId& receiver, uint64_t turn) const;
   enum class Refusal : uint8_t { not_yet, superseded };

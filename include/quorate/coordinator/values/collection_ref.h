@@ -27,13 +27,14 @@ class CollectionRef {
   const storage::Collection& elements() const { return space_.elements(key_); }
 
   bool has(std::string_view name) { return find(name).has_value(); }
-  // The result views `scratch` or the collection, and is valid until the collection changes.
+  // Returns the element's value, or nothing if it does not exist. The result points into `scratch`
+  // or the collection, and is valid until the collection changes.
   std::optional<std::string_view> get(std::string_view name, std::string& scratch) {
     const auto state = find(name);
     if (!state) return std::nullopt;
     return space_.text(*state, scratch);
   }
-  // Returns whether the element existed.
+  // Removes the element, and returns whether it existed.
   bool remove(std::string_view name) {
     if (!has(name)) return false;
     space_.remove_element(key_, id_of(name));

@@ -29,11 +29,11 @@ struct KeyRef {
   object::Key key;
   storage::Entry* entry = nullptr;  // Null if there is no entry. It may be a tombstone.
   bool exists = false;              // Whether clients see the key now.
-  bool repeated_expiry = false;     // See KeySpace::repeat_expiry().
+  bool repeated_expiry = false;     // This command has rewritten the TTL (repeat_expiry()).
   // Caches the elements of a packed entry once KeySpace::elements() has unpacked them.
   mutable std::shared_ptr<const storage::Collection> unpacked = nullptr;
 
-  // REQUIRES, for these three: the key exists.
+  // REQUIRES, for type(), in_pieces() and expiry_ms(): the key exists.
   storage::ElementType type() const { return storage::type_of(entry->state()); }
   bool in_pieces() const {
     const storage::Collection* const elements = entry->collection();
@@ -52,8 +52,8 @@ class KeyListener {
   virtual void lost(const object::Key& /*key*/, storage::Loss /*loss*/) {}
 };
 
-// VectorGraphs gives the vector set type the graphs that the module `search` builds, which it needs
-// for its RDB values. REQUIRES: the key exists and is a vector set.
+// VectorGraphs gives access to the nearest-neighbor graphs that the module `search` builds, because
+// the RDB encoding of a vector set includes its graph. REQUIRES: each key is a vector set.
 class VectorGraphs {
  public:
   // The neighbors of one element on each of its levels, from the lowest on. An element is known by
@@ -116,7 +116,7 @@ class KeySpace final : private storage::StoreSubscriber {
   void copy_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms,
                     bool is_sibling);
 
-  // These two read a string that is stored in pieces (string_pieces.h).
+  // These two return the length and a byte range of a string stored in chunks (string_pieces.h).
   uint64_t size_of_pieces(const storage::Collection& pieces) const;
   std::string_view join_pieces(const storage::Collection& pieces, uint64_t from, uint64_t bytes,
                                std::string& joined) const;
@@ -124,11 +124,11 @@ class KeySpace final : private storage::StoreSubscriber {
   // Sets the whole value; expiry 0 means none. `payload` must not view the key's own old payload.
   void put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms,
            storage::Form form = storage::Form::raw);
-  // REQUIRES: ref.exists.
+  // These two remove the key and set its expiry time. REQUIRES: ref.exists.
   void remove(KeyRef& ref);
   void set_expiry(KeyRef& ref, uint64_t expiry_ms);
-  // Removes an expired collection that open() has only hidden, because another replica might have
-  // extended its TTL.
+  // Removes an expired collection before a write to its key. open() may only have hidden it,
+  // because another replica might have extended its TTL.
   void complete_expiry(KeyRef& ref) {
     if (ref.exists || !storage::is_visible(ref.entry)) [[likely]]
       return;
@@ -150,7 +150,7 @@ class KeySpace final : private storage::StoreSubscriber {
   // which visit() and element() avoid. REQUIRES: the key exists and is a collection.
   const storage::Collection& elements(const KeyRef& ref) const;
   size_t size(const KeyRef& ref) const;
-  // Does not count the expired elements that a small collection still stores.
+  // Like size(), but leaves out expired elements, unless the collection has over 1024 elements.
   size_t live_size(const KeyRef& ref) const;
   template <class Visit>
   void visit(const KeyRef& ref, Visit&& visit) const {
@@ -175,7 +175,8 @@ class KeySpace final : private storage::StoreSubscriber {
   // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least
   // one element remains.
   void remove_run(KeyRef& ref, size_t first, size_t count);
-  // Whether writing the remaining elements as one change is faster than removing `gone` elements.
+  // Whether removing `gone` elements is better done by rewriting the collection with the remaining
+  // ones (keep_elements()). It is never true in a replicated store.
   bool keeps_rest(const KeyRef& ref, size_t gone) const;
   // Removes all elements except these. REQUIRES: they exist, and keeps_rest() is true.
   void keep_elements(KeyRef& ref, const std::vector<std::string>& ids);

@@ -51,18 +51,20 @@ class PreparedChanges final : private storage::PrepareObserver {
   PreparedChanges(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
 
-  // REQUIRES: the transaction holds the locks for the keys that it uses.
+  // Makes the keys appear with the transaction's uncommitted changes, until end(). REQUIRES: the
+  // transaction holds the locks for the keys that it uses.
   void begin() {
     ++steps_;
     store_.preparer().begin(*this);
   }
   void end();
-  // Runs a command that only adds a piece of a large value to the key, between begin() and end().
-  // Returns whether the key is spilled afterwards.
+  // Calls begin(), `command` and end(). The command must only add a piece of a large value to the
+  // key. Returns whether the key is now *spilled*: so large that its changes are not recorded.
   bool prepare_piece(const object::Key& key, const std::function<void()>& command);
-  // Whether the key is spilled, and its earlier pieces are not needed to add further ones.
+  // Whether prepare_piece() has returned true for the key, and further pieces of its value can be
+  // added without the earlier ones.
   bool is_divisible(const object::Key& key) const;
-  // Frees the memory of the pieces that a spilled key has received so far.
+  // Frees the pieces of a large value that prepare_piece() has added to the key so far.
   void empty_spilled(const object::Key& key);
 
   // Prepares a FLUSHDB: drops the changes in the database, and hides its keys from the transaction.
@@ -92,7 +94,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   struct KeyState {
     boost::container::small_vector<size_t, 1>
         changes;           // The indexes of the changes that must be replayed on top of `kept`.
-    uint64_t step = 0;     // The last prepare step that used the key.
+    uint64_t step = 0;     // The last begin() after which the key was used.
     uint64_t applied = 0;  // The changes that were replayed in all steps.
     storage::OwnedEntry kept = nullptr;
     size_t bytes = 0;  // of its recorded changes
@@ -102,7 +104,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   // they form long runs. A single key's dots would have a gap wherever another key was changed.
   struct SlotState {
     object::CausalContext dots;
-    uint64_t step = 0;  // The last prepare step that added the dots to the slot clock.
+    uint64_t step = 0;  // The last begin() after which the slot's version vector got `dots`.
   };
 
   // Sorts these indexes of changes by slot, and calls visit(slot, its indexes in ascending order).
@@ -123,7 +125,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   boost::unordered_flat_map<uint16_t, SlotState> slots_;
   std::vector<size_t> newly_kept_;  // Indexes of changes; used only during end().
   std::vector<uint16_t> flushed_;
-  std::vector<uint16_t> spilled_slots_;  // the slots with spilled changes since take_new_slots()
+  std::vector<uint16_t> spilled_slots_;  // slots with unrecorded changes of large values
   uint64_t steps_ = 0, resume_work_ = 0;
   size_t taken_ = 0;  // How many of the changes take_new() has returned.
 };

@@ -34,14 +34,14 @@ class KeyMover {
 
   // Whether the caller may use the key without prepare().
   bool is_usable(const object::Key& key, Caller caller);
-  // Moves the keys if necessary, after which the caller must compute their slots again. A client
-  // also waits while a change of the rules blocks requests. An error is the text of the reply.
+  // Moves the keys to their new slots if necessary, so the caller must compute their slots again. A
+  // client also waits while a change of the rules blocks requests. An error is the reply's text.
   runtime::Async<runtime::Status> prepare(std::span<const object::Key> keys, Caller caller);
   // Like prepare(), for a command that a script calls, which may be one like KEYS or DBSIZE.
   runtime::Async<runtime::Status> prepare_call(const Request& call);
   // Notes the keys of a later request in a pipeline, so that the next prepare() moves them too.
   void expect(std::span<const object::Key> keys);
-  // Moves all keys that remain. REQUIRES: the keys are moving.
+  // Moves all keys that are still in their old slots. REQUIRES: KeyPlacement::Phase::moving.
   runtime::Async<runtime::Status> sweep();
 
  private:

@@ -37,7 +37,7 @@ class RuleChanges {
   // Continues an unfinished change. Call it for each view, and once a second.
   void check();
 
-  // Fails if no change can begin now. Errors here and of change() are the text of the reply.
+  // Fails if the rules cannot change now. Its errors, and those of change(), are the reply's text.
   runtime::Status may_begin() const;
   // Changes the rules, and ends when all keys have moved.
   runtime::Async<runtime::Status> change(Edit edit);

@@ -20,8 +20,8 @@ inline bool is_tagged(const object::Key& key) {
   return key.name.contains('{') || key.is_colocated();
 }
 
-// Records whether a script's keys span slots, and the prefix that those in other slots share with
-// its first key.
+// Records whether a script uses keys outside the slot of its first declared key, and the name
+// prefix that all those keys have in common with that key.
 class ScriptKeys {
  public:
   void note(std::span<const object::Key> declared, const object::Key& used);
@@ -42,13 +42,13 @@ class SpanningWrites {
 
   explicit SpanningWrites(EngineStatistics& statistics) : statistics_(statistics) {}
 
-  // Counts the request if it spans slots. Scripts are counted by note_script(), where they run.
+  // Counts the request if it is a write with keys in several slots. For scripts see note_script().
   void note(const Request& request);
   void note_script(const Request& request, const ScriptKeys& keys);
   void each_second();
 
-  // Returns the rule that would help the most writes. The rule is empty if their keys are
-  // unrelated.
+  // Returns the colocation rule that would help the largest number of recent multi-slot writes. The
+  // rule is empty if none was found.
   Remedy remedy() const;
   // Returns the key prefixes of likely job queues: scripts often use undeclared keys under them.
   std::vector<std::string> queues() const;

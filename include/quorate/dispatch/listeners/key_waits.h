@@ -55,10 +55,10 @@ class KeyWaits final : private coordinator::KeyListener {
   void wake(const object::Key& key);
   void wake_all();
   // Wakes the key's waiters after this delay at the latest. A key has only one timer, so a waiter
-  // that is woken too early calls this again.
+  // that is woken too early must call this again.
   void wake_after(const object::Key& key, uint64_t delay_ms);
 
-  // Whether serve() has something to do.
+  // Whether some key has been marked as changed, so that serve() must check its waiters.
   bool ready() const { return !changed_.empty(); }
   void serve();
   bool has_waiters(const object::Key& key) const {
@@ -113,7 +113,7 @@ class KeyWaits final : private coordinator::KeyListener {
   void mark(const NameView& name);
   void erase(Keys::iterator at, Place place);
   void serve(const Name& name);
-  // Returns the key's type if it exists, and updates `elements`.
+  // Returns the key's type if it exists, and sets `waited.elements` to how many can be popped.
   std::optional<storage::ElementType> measure(const Name& name, Waited& waited);
   Queue::const_iterator next_waiter(const Waited& waited, std::optional<storage::ElementType> type,
                                     std::optional<Order> after);

@@ -25,7 +25,8 @@ class ScriptCalls {
  public:
   void add(ShardEnv& env, const Request& request);
   void clear() { lines_.clear(); }
-  // Publishes and forgets the commands, or adds them to the messages that are being held.
+  // Sends the collected lines to the MONITOR clients and clears them. While Subscriptions holds
+  // messages back, the lines are held back too.
   void show(Subscriptions& subscriptions);
 
  private:

@@ -27,11 +27,12 @@ class PeerKeyWaits {
   // Registers the service for other nodes. REQUIRES: `env` and `calls` outlive this object.
   PeerKeyWaits(ShardEnv& env, KeyWaits& key_waits, cluster::PeerCalls& calls);
 
-  // In both calls, `key` belongs to this shard's slots and `node` is its leader.
+  // wait() joins the key's queue of blocked clients at its leader `node`, and wake_next() makes
+  // that leader wake another waiter. REQUIRES: `key` is in a slot of this shard.
   void wait(const object::NodeId& node, const object::Key& key, storage::ElementType type,
             uint64_t since_ms, Done done, uint64_t needed = 1);
   void wake_next(const object::NodeId& node, const object::Key& key);
-  // Ends the waits at nodes that no longer lead their key.
+  // Ends each wait, with `filled` false, whose node is no longer the leader of its key.
   void follow(const cluster::ClusterView& view);
 
  private:

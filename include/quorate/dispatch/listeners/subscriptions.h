@@ -67,7 +67,7 @@ class Subscriptions {
  public:
   Subscriptions(ShardEnv& env, Sharded<Subscriptions> all) : env_(env), all_(all) {}
 
-  // REQUIRES for these three: `client` belongs to this shard.
+  // These three subscribe and unsubscribe a client. REQUIRES: it belongs to this shard.
   void add(ClientState& client, Topic topic, std::string_view name);
   void remove(ClientState& client, Topic topic, std::string_view name);
   void remove_all(ClientState& client);
@@ -83,7 +83,7 @@ class Subscriptions {
   bool has_messages() const { return !messages_.empty(); }
   // Delivers the queued messages to this shard's clients. REQUIRES: no command is running.
   void deliver();
-  // Delivers a message to those subscribers of this shard that use TLS, or to the others.
+  // Delivers a message to this shard's subscribers on TLS connections if `tls`, else on plain ones.
   void deliver_by_transport(std::string channel, std::string text, bool tls) {
     deliver({Topic::channel, std::move(channel), std::move(text), tls});
   }

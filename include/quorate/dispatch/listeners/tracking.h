@@ -67,8 +67,8 @@ class Tracking {
   Tracking(ShardEnv& env, Sharded<TrackingFeed> feeds, RedirectTargets& redirect_targets)
       : env_(env), feeds_(feeds), redirect_targets_(redirect_targets) {}
 
-  // Turns tracking on for a client of this shard. `done` is called on this shard once all feeds
-  // report their changes to it.
+  // Turns tracking on for a client of this shard. `done` is called on this shard once every shard's
+  // TrackingFeed reports key changes to this shard.
   void start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done);
   void stop(ClientState& client);
   // Whether this shard already gets the invalidations of all keys that the request reads.
@@ -76,11 +76,12 @@ class Tracking {
   // Subscribes to the invalidations of all keys, and then calls `done` in a later task.
   void cover_all(runtime::Task done);
 
-  // Returns the Request::origin that makes the feeds report what a script of this client reads.
+  // Returns the Request::origin for a script of this client. It makes the keys' shards report which
+  // keys the script reads, unless the cluster's data format is too old for that.
   uint64_t origin_of_script(const ClientState& client) const;
-  // Records the keys that a feed has reported as read.
+  // Records that a client's script has read these keys, so that their changes invalidate its cache.
   void remember_reads(const ChangedKeys& read);
-  // Records the keys of a tracking client's request, after the request has been dispatched.
+  // Records the keys that a tracking client's request reads. Call it after dispatching the request.
   void sent(ClientState& client, const Request& request);
   // Like sent(), for one command of a transaction. REQUIRES: the reply to EXEC is already queued,
   // because this may send invalidations, which must follow that reply.

@@ -69,7 +69,7 @@ class TrackingFeed final : private coordinator::KeyListener {
   // script has read here.
   void follow_view(const cluster::ClusterView& view);
 
-  // Whether the running command has changed keys. command_ended() queues them for reporting.
+  // Whether the running command has changed keys that command_ended() must queue for reporting.
   bool pending() const { return !changed_.empty(); }
   void command_ended(uint64_t origin);
   // Discards the changes of a command that a transaction has only prepared. They are reported when
@@ -83,7 +83,7 @@ class TrackingFeed final : private coordinator::KeyListener {
   void note_reads(const Request& request);
   // Reports a cluster-wide flush, which invalidates all keys.
   void flushed();
-  // Sends all changes of this turn.
+  // Reports the key changes and script reads of this pass of the event loop.
   void end_turn() {
     if (!turn_.empty()) [[unlikely]]
       publish_turn();

@@ -25,7 +25,7 @@ struct RequestReceipt {
   coordinator::ReceiptId batch;
   uint64_t index = 0;
 
-  // Whether the request may still take effect on this shard.
+  // Whether the request is still allowed to run on this shard (coordinator::Receipts::may_run()).
   bool may_run(ShardEnv& env) const;
 };
 
@@ -34,10 +34,10 @@ struct DecisionEffects {
   std::optional<RequestReceipt> receipt = {};
   std::string reply = {};  // It is empty if the request goes on after this commit.
 
-  // The result is empty if there are no effects.
+  // Serializes the fields. Returns an empty string if there are neither messages nor a receipt.
   std::string encode() const;
-  // Adds encoded effects to the slot's current turn. Returns false, and adds nothing, if the
-  // transaction must abort. REQUIRES: this node is the leader of the slot.
+  // Makes the encoded messages and reply replicate with the slot's current changes. Returns false,
+  // and adds nothing, if the transaction must abort. REQUIRES: this node leads the slot.
   static bool attach(ShardEnv& env, TurnEffects& effects, uint16_t slot, std::string_view encoded);
 };
 

@@ -37,9 +37,9 @@ struct MessageRecord {
   // The `turn` of a term's last record.
   static constexpr uint64_t kEndOfTerm = UINT64_MAX;
   enum class Source : uint8_t {
-    no_term,  // The messages belong to no turn, and the other fields are unused.
+    no_term,  // The messages were not replicated with writes; only `messages` is used.
     scheduler,
-    successor,  // A new leader sends the messages of turns that it has adopted.
+    successor,  // A new leader sends messages of the previous term that the election has kept.
   };
   Source source = Source::no_term;
   uint64_t group = 0, shard = 0;

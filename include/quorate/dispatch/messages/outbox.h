@@ -40,7 +40,7 @@ class Outbox {
   Outbox(const Outbox&) = delete;
   Outbox& operator=(const Outbox&) = delete;
 
-  // REQUIRES: the shard has a ShardCluster.
+  // Starts the exchange of messages with other nodes, on shard 0 only. REQUIRES: a ShardCluster.
   void serve_peers(Subscriptions& subscriptions, Sharded<Tracking> tracking);
   void follow_view();
 
@@ -50,7 +50,7 @@ class Outbox {
 
   void add(const PubsubMessage& message);
   uint64_t added_messages() const { return added_messages_; }
-  // REQUIRES: the record belongs to a term.
+  // Queues messages that were replicated with writes. REQUIRES: `record.source` is not `no_term`.
   void add(const MessageRecord& record);
   // Calls `done` when everything that was added so far is delivered, as in Broadcast::send().
   void when_delivered(Delivered done);
@@ -80,7 +80,7 @@ class Outbox {
   // The messages that become one entry of this node's MessageStream.
   struct Bundle {
     std::string records;
-    std::string messages;  // messages outside any turn, which follow the records
+    std::string messages;  // unreplicated messages, as of PUBLISH, which follow the records
     size_t counted = 0;    // the number of such messages in the whole bundle
     std::vector<Waiter> waiters;
 

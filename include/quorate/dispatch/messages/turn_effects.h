@@ -39,37 +39,39 @@ class TurnEffects final : public coordinator::TermObserver {
         outbox_(outbox),
         to_regions_(std::move(to_regions)) {}
 
-  // Publishes the event of a key in the slot.
+  // Publishes a message about a key in `slot`. In a cluster it waits for the change's commit.
   void publish(const PubsubMessage& message, uint16_t slot);
   // Publishes a message of the running command. If set_request() has set a request, the message is
   // sent only after that request's commit.
   void publish(const PubsubMessage& message);
-  // Publishes a message on all nodes of this region, outside any turn.
+  // Publishes a message on all nodes of this region, without waiting for any commit.
   void publish_in_region(const PubsubMessage& message);
   // Sets the script or transaction that is running at the leader of its keys, or null.
   void set_request(const Request* request) { request_ = request; }
-  // Whether the current turn has messages that are not yet queued for delivery.
+  // Whether this pass of the event loop has published messages that are not yet in `queue_`.
   bool has_unopened() const { return !unopened_.empty(); }
   // The number of messages that scripts and transactions have published.
   uint64_t published() const { return published_; }
   // While `messages` is not null, published messages are appended to it instead of being sent. A
   // transaction uses this until it commits.
   void capture(std::string* messages) { captured_ = messages; }
-  // Publishes what capture() has collected, after the messages of earlier turns.
+  // Publishes what capture() has collected, after the messages that are already queued.
   void publish_captured(std::string messages);
 
   // Calls `done` in a later task, when all messages so far are delivered or have failed.
   void when_delivered(runtime::Task done);
-  // Like when_delivered(), but does not wait for the messages of the current turn.
+  // Like when_delivered(), but ignores the messages that are not queued yet (has_unopened()).
   runtime::Async<void> await_delivery();
-  // The number of turns with messages that have not committed in time.
+  // The number of turns (log entries) whose messages were not sent because a commit has timed out.
   uint64_t failures() const { return failures_; }
 
-  // Hands the messages of committed turns to the Outbox.
+  // Hands the queued messages to the Outbox, as far as their writes have committed.
   void release();
-  // Call it after the turn's changes were sent.
+  // Queues the remaining messages of this pass of the event loop, and sends those that are
+  // committed. Call it after the pass's changes were sent to the replicas.
   void end_turn();
-  // Tells the other nodes the last committed turn of each term that this node leads.
+  // report_progress() tells the other nodes the last committed turn (log entry) of each term that
+  // this node leads. With `changes` it skips the terms for which they know that already.
   enum class Report : uint8_t { changes, all };
   void report_progress(Report report);
 
@@ -87,7 +89,7 @@ class TurnEffects final : public coordinator::TermObserver {
     uint64_t last_turn = 0;
     uint64_t last_with_messages = 0;
     std::optional<uint64_t> reported = {};  // All nodes were told of the turns up to this one.
-    std::deque<uint64_t> undelivered = {};  // turns with messages; 0 stands for the adopted ones
+    std::deque<uint64_t> undelivered = {};  // turns with messages; 0 stands for the previous term's
     bool has_failed = false;                // A turn has timed out, so an election must decide.
 
     MessageRecord record(uint64_t after, uint64_t turn, std::string_view messages = {}) const {

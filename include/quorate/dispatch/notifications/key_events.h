@@ -46,8 +46,8 @@ class KeyEvents final : private coordinator::KeyListener {
   void set_event(std::string_view event) {
     if (pending()) changed_.back().event = event;
   }
-  // Reports a field that the running command has set and removed again, which FieldChanges cannot
-  // see. A command reports all of its fields in this way, or none.
+  // Names a changed hash field for subkey notifications. FieldChanges cannot see a field that was
+  // set and removed again. A command that calls this must do so for all fields that it changes.
   void add_field(std::string_view field) {
     if (names_fields_ && pending()) changed_.back().fields.emplace_back(field);
   }

@@ -16,7 +16,7 @@
 
 namespace quorate::redis {
 
-// The place of a batch among those of its connection.
+// Identifies a batch, and gives its position among the batches of its client connection.
 struct BatchId {
   uint64_t connection = 0;  // a random number; 0 for a batch that has no order
   uint64_t sequence = 0;    // ascending within the connection
@@ -39,9 +39,10 @@ class BatchOrder {
   // election the predecessor no longer counts as complete, because its writes may have been
   // discarded.
   Verdict enter(const BatchId& id, uint64_t term);
-  // Calls `resume` when all earlier batches of the connection have left.
+  // Queues the batch, and calls `resume` after leave() for all earlier batches of its connection.
   void wait(const BatchId& id, Resume resume);
-  // `complete` says that all requests of the batch have run. The next batch may begin in this call.
+  // Reports that a batch has stopped running; `complete` says that all its requests have run. The
+  // connection's next batch may begin within this call.
   void leave(const BatchId& id, bool complete);
   // Forgets the connections that have been idle for a while. Call it once a second.
   void forget_idle();

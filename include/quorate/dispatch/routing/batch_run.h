@@ -75,14 +75,15 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   BatchRun(const BatchRun&) = delete;
   BatchRun& operator=(const BatchRun&) = delete;
 
-  // Only the run's own shard may call this.
+  // Returns the shard that executes the run. Only that shard is allowed to call this.
   DispatchEnv& env() { return env_; }
   void reserve(size_t requests, size_t bytes) {
     requests_.reserve(requests, bytes);
     states_.reserve(requests);
     batches_.reserve(requests);
   }
-  // REQUIRES: the run has no budget, no parts, and its own shard as the receiver.
+  // Begins another batch in this run. REQUIRES: neither set_budget() nor add_part() has been
+  // called, and the replies go to the shard that executes the run.
   Batch add_batch() {
     QUORATE_ASSERT(charge_.budget() == nullptr && parts_ == 0);
     batches_.emplace_back();
@@ -98,13 +99,14 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     batches_[batch].receipt = id;
     batches_[batch].recorded_before = recorded;
   }
-  // REQUIRES: the request has one key, the node is in a cluster, or the caller locks the keys.
+  // Copies a request into the run's only batch. REQUIRES: on a lone node it has exactly one key,
+  // unless the caller locks the keys.
   void add(const Request& request) {
     requests_.add(request);
     states_.emplace_back();
   }
-  // Adds a part of a larger request. The replies of such parts, and all replies of run_locked(),
-  // are limited together by proto-max-bulk-len (reply_limit.h).
+  // Adds one of the requests into which a larger one was split. Their replies are limited together
+  // by proto-max-bulk-len (reply_limit.h), as are all replies of run_locked().
   void add_part(const Request& request) {
     add(request);
     parts_ = size();
@@ -131,18 +133,19 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   size_t size() const { return requests_.size(); }
   // The added requests, encoded for another node.
   std::string_view encoded() const { return requests_.encoded(); }
-  // REQUIRES: sealed.
+  // Returns the i-th request. REQUIRES: seal() has been called.
   const Request& request(size_t i) const { return requests_.request(i); }
   // Marks all requests as coming from this other node.
   void set_peer(const object::NodeId& peer);
   const std::optional<object::NodeId>& peer() const { return peer_; }
-  // Sets the executor on which batches end; the default is the run's own shard. REQUIRES: it
-  // outlives the run.
+  // Sets the executor that runs the on_ended() callbacks; the default is the shard that executes
+  // the run. REQUIRES: `receiver` outlives the run.
   void set_receiver(runtime::Executor& receiver) { receiver_ = &receiver; }
-  // `ended` is called once, and reads the batch's replies. It must not own the run. The run stays
-  // alive until `ended` has returned.
+  // Sets the callback that runs once, when the batch's replies can be read. It must not own the
+  // run, which stays alive until the callback has returned.
   void on_ended(Batch batch, runtime::Task ended) { batches_[batch].ended = std::move(ended); }
-  // REQUIRES: all keys are of this shard, and every batch with requests has had on_ended().
+  // Starts to execute the batches. REQUIRES: all keys belong to this shard, and on_ended() was
+  // called for every batch that has requests.
   void start();
   // Runs all requests, in order, before it returns, and calls `ended` on `receiver` after the
   // commit. `ended` may own the run. REQUIRES: the caller has locked the keys.
@@ -152,8 +155,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void run_locked();
   // Whether a request has a key that a change of the colocation rules has moved to another slot.
   bool has_obsolete_key() const;
-  // These two set the replies of requests that ran on another node: from its response, in which
-  // each reply has a length prefix, or to one error for all.
+  // These two set the replies of requests that were sent to another node. read_replies() takes them
+  // from that node's response, and fail_all() gives every request the same error.
   void read_replies(object::ByteReader& in);
   void fail_all(std::string_view text);
   // Returns the reply to a request, which is -TRYAGAIN if it was skipped.
@@ -161,8 +164,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Whether the request ran a script. If so, an error reply does not mean that the request was
   // refused, because a script can return any error.
   bool has_run_script(size_t i) const { return states_[i].has_run_script; }
-  // REQUIRES, for ending() to is_uncertain(): the batch has ended. replies() returns how many of
-  // its requests, from the first on, have a reply.
+  // These four describe how a batch has ended, and are valid only after that. replies() returns how
+  // many of its requests, from the first on, have a reply.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
   size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }
@@ -177,8 +180,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     size_t begin = 0, end = 0;  // of its reply, in replies_
     Batch batch = kSoleBatch;
     uint32_t next = kNone;               // the batch's next request, in a cluster
-    Outcome outcome = Outcome::replied;  // `uncertain` means that its own W was not reached
-    bool has_lower_quorum = false;       // its own W is lower than the cluster's
+    Outcome outcome = Outcome::replied;  // `uncertain` means that the client's W was not reached
+    bool has_lower_quorum = false;       // the client's W is lower than the cluster's
     bool read_uncommitted = false;       // it may have seen a write that had not committed
     bool has_run_script = false;
   };
@@ -188,11 +191,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     Need need = Need::read;
     uint16_t dropped_slots = 0;  // dropped_slots() when the ticket was made
   };
-  // The writes of a batch that have a W of their own.
+  // The writes of a batch whose client has chosen its own write quorum W.
   struct OwnQuorums {
     coordinator::CopyWaits::Needs needs;
     std::vector<uint32_t> changed_by;  // for each of `needs`, the index of the request
-    uint64_t turn = 0;                 // the turn of the last write
+    uint64_t turn = 0;                 // the turn (log entry) of the last write
   };
   // Whether advance() is on the stack, and whether the batch's next request is waiting.
   enum class Progress : uint8_t { idle, advancing, advancing_and_waiting, waiting };
@@ -257,7 +260,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void count_reply(size_t i);
   void batch_ran(Batch batch);
   void await_first_commits();
-  // If `batch` is kNone, this waits for all batches with these replica sets that ran in start().
+  // Calls committed() once the batch's changes have committed or timed out. With kNone it does so
+  // for all batches that ran within start() and wait for the replicas `sets`.
   void await_commit(Batch batch, coordinator::ReplicaSets sets);
   void committed(Batch batch, uint64_t end);
   void await_messages(Batch batch, uint64_t end);
@@ -273,7 +277,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   size_t parts_ = 0;       // this many requests at the front are parts of one request
   size_t part_bytes_ = 0;  // the size of their replies
   std::vector<RequestState> states_;
-  std::vector<LookAhead> ahead_;  // by request; empty until one has had to wait
+  std::vector<LookAhead> ahead_;  // by request; empty until a request has had to wait
   boost::container::small_vector<BatchState, 1> batches_;
   bool in_cluster_ = false;   // whether the batches run as in a cluster
   bool starting_ = false;     // start() has not returned

@@ -59,15 +59,15 @@ class ClusterScan {
   ScanPass pass_;
   uint64_t wanted_ = 0;                   // the COUNT option
   uint64_t cursor_ = 0;                   // everything before it has been scanned
-  unsigned run_begin_ = 0, run_end_ = 0;  // the slots of the current run
-  unsigned run_max_ = object::kSlots;     // the most slots in a run; lowered after -SPLIT
+  unsigned run_begin_ = 0, run_end_ = 0;  // the slot range now scanned at one leader
+  unsigned run_max_ = object::kSlots;     // that range's size limit; lowered after -SPLIT
   bool is_of_one_slot_ = false;           // The client has given the option SLOT.
   unsigned runs_ = 0;
   uint64_t count_ = 0;
   std::vector<std::string> pages_;  // encoded keys
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_deadline_us_ = 0;  // Until then, a leader's catch-up causes no timeout.
-  bool is_retry_ = false;               // the current run has been requested before
+  uint64_t unsettled_deadline_us_ = 0;  // Until then, a leader's catch-up extends the deadline.
+  bool is_retry_ = false;               // the current slot range was requested before
 };
 
 }  // namespace quorate::redis

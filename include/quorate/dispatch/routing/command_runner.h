@@ -39,8 +39,8 @@ class CommandRunner {
     virtual void discard_events() = 0;
   };
 
-  // `events` is only passed on to the commands. REQUIRES: the shard's KeyWaits and Subscriptions
-  // exist.
+  // The runner does not use `events` itself, and only hands it to the commands' handlers. REQUIRES:
+  // the KeyWaits and Subscriptions of `env` are already constructed.
   CommandRunner(DispatchEnv& env, CommandTimes& times, KeyEvents& events, Notifier& notifier);
 
   // Sets whether commands run through Notifier::run_observed().
@@ -49,7 +49,7 @@ class CommandRunner {
   void discard_events() { notifier_.discard_events(); }
 
   // Runs the command at once and appends its reply to `out`, unless the command calls
-  // `make_deferred` to reply later. `client` is null if it belongs to another shard or node.
+  // `make_deferred` to reply later. `client` is null if the client is on another shard or node.
   // REQUIRES: the command has no keys, or ShardScheduler::ready(request.keys).
   void run(const Request& request, OutputBuffer& out, ClientState* client,
            std::function<Finish()> make_deferred);
@@ -75,11 +75,11 @@ class CommandRunner {
   const std::optional<RequestReceipt>& receipt() const { return receipt_; }
   void set_receipt(const std::optional<RequestReceipt>& receipt) { receipt_ = receipt; }
 
-  // Reserves journal space before a request that may write. If the disk is full, the store then
-  // refuses writes before they run. Otherwise their replies would have to wait for free space.
+  // Reserves journal space before a request that may write, so that a full disk makes the store
+  // refuse the write before it runs. A write that had run would have to wait for free space.
   void prepare_journal(const Request& request);
   // Returns true, and writes and counts the error, if the write command must not run: a key is too
-  // long, the disk fails, or the memory is full.
+  // long, the disk fails, a memory or disk limit is reached, or this region must not write the key.
   bool refuses_write(const Request& request, ReplyWriter& reply);
 
  private:

@@ -20,7 +20,7 @@ struct CommitStart {
   static CommitStart now(ShardEnv& env);
 };
 
-// What one reply depends on.
+// The facts about a request that decide whether a timed-out commit turns its reply into -UNCERTAIN.
 struct ReplyBasis {
   bool is_of_write = false;
   bool read_uncommitted = false;  // The request may have seen a write that had not committed.
@@ -29,13 +29,13 @@ struct ReplyBasis {
 
 struct CommitOutcome {
   bool are_writes_uncertain = false;  // A write since CommitStart::begin has timed out.
-  bool are_reads_uncertain = false;   // A write since CommitStart::resolved has.
+  bool are_reads_uncertain = false;   // A write since CommitStart::resolved has timed out.
 
   // Notes the writes that have timed out in these replica sets, up to the journal position `end`.
   void note_timeouts(ShardEnv& env, const CommitStart& start, uint64_t end,
                      coordinator::ReplicaSets sets);
   bool is_certain() const { return !are_writes_uncertain && !are_reads_uncertain; }
-  // Returns the reply that the client gets.
+  // Returns `reply`, or -UNCERTAIN if it depends on a write whose commit has timed out.
   std::string_view final_reply(std::string_view reply, const ReplyBasis& basis) const;
 };
 

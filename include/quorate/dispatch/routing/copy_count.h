@@ -11,7 +11,8 @@
 
 namespace quorate::redis {
 
-// `done` runs in a task of its own, and gets nothing if that node does not respond.
+// Asks the leader `at` how many other replicas have its changes. `done` is called in a later task,
+// with nullopt if that node does not respond.
 void count_copies_at(ShardEnv& origin, const Destination& at,
                      const coordinator::CopyWaits::CountRequest& request,
                      std::function<void(std::optional<unsigned> copies)> done);

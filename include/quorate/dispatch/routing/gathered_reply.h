@@ -21,16 +21,16 @@ namespace quorate::redis {
 
 class GatheredReply {
  public:
-  // REQUIRES: `how` is neither Gather::none nor Gather::pages, and `random` outlives this object.
+  // `how` is the merge rule. REQUIRES: it is not `none` or `pages`, and `random` outlives this.
   GatheredReply(Gather how, runtime::Random& random) : how_(how), random_(random) {
     QUORATE_ASSERT(how != Gather::none && how != Gather::pages);
   }
 
-  // Returns false, and adds nothing, if the part is malformed.
+  // Merges one node's reply into the result. Returns false, and adds nothing, if it is malformed.
   [[nodiscard]] bool add(std::string_view part);
   void write(ReplyWriter& reply) const;
   const std::vector<uint64_t>& sums() const { return sums_; }
-  // The bulk strings of all parts.
+  // Returns the bulk strings from the array replies of all nodes.
   std::vector<std::string> elements() const;
 
  private:

@@ -38,8 +38,8 @@ class GatheredRequest {
   using Done =
       std::move_only_function<void(const runtime::Status& status, const GatheredReply& reply)>;
 
-  // REQUIRES: the shard is clustered, and GatheredReply supports the command's
-  // CommandSpec::gather.
+  // Runs the request at the leaders of `slots`, and passes the merged reply to `done`. REQUIRES:
+  // the node is in a cluster, and GatheredReply supports the command's CommandSpec::gather.
   static void start(DispatchEnv& env, const Request& request, Missing missing, Done done,
                     const object::SlotSet& slots = object::SlotSet::all());
 
@@ -61,8 +61,8 @@ class GatheredRequest {
   void refused(const Part& part, const runtime::Error& why);
   bool writes() const { return request_.request(0).spec->has(command_flag::kWrite); }
   uint64_t part_timeout_us() const;
-  // The total timeout leaves time for one node to time out and for another to be tried, unless
-  // missing slots are left out.
+  // Returns how long the request goes on without progress. With Missing::fail that is twice the
+  // timeout for one node, so that a second node can be tried.
   uint64_t timeout_us() const { return part_timeout_us() * (missing_ == Missing::fail ? 2 : 1); }
   uint64_t now_us() const { return env_.loop().clock().monotonic_us(); }
 
@@ -72,10 +72,10 @@ class GatheredRequest {
   Done done_;
   GatheredReply reply_;
   object::SlotSet remaining_;               // slots that have yet to be requested
-  size_t slots_per_part_ = object::kSlots;  // the limit for another node; lowered after -SPLIT
+  size_t slots_per_part_ = object::kSlots;  // per request to a peer; lowered after -SPLIT
   bool some_done_ = false;
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_deadline_us_ = 0;     // Until then, a leader's catch-up causes no timeout.
+  uint64_t unsettled_deadline_us_ = 0;     // Until then, a leader's catch-up extends the deadline.
   std::optional<runtime::Error> refusal_;  // why some slots must be requested again
   runtime::Status status_;
 };

@@ -23,8 +23,9 @@ inline bool follows_links(const Request& request) {
   return request.spec->follows_links != nullptr && request.spec->follows_links(request.args);
 }
 
-// Whether the request may reply with kLacksLinks to ask for a transaction. RENAME does so if its
-// key has links, and EXEC if it transfers a large value.
+// Whether the request might reply with kLacksLinks, the internal error that makes it run again as a
+// transaction. That happens if it needs a key that it does not name, such as the destination of a
+// compaction rule, or if it moves or copies a large value.
 inline bool may_lack_links(const Request& request) {
   return request.spec->follows_links != nullptr || request.spec->transfers_value ||
          request.spec->code == CommandCode::dyn_exec;

@@ -11,8 +11,8 @@
 
 namespace quorate::redis {
 
-// Returns the text of the error. It returns nothing if this node serves the request, because it is
-// the right node, the right node is not healthy, or the keys are in several slots or colocated.
+// Returns the text of the -MOVED error, or nothing if this node serves the request: it is the right
+// node, the right node is unhealthy, or the keys span slots or fall under a colocation rule.
 std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
                                        const ClientState& client, const Request& request,
                                        cluster::EndpointType type);

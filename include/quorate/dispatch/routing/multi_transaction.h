@@ -46,13 +46,12 @@ inline bool may_publish(const CommandSpec& spec) {
   return spec.has(command_flag::kNoMandatoryKeys) || spec.code == CommandCode::dyn_exec;
 }
 
-// Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
-// or is about the server or all keys.
+// Whether a command is allowed between MULTI and EXEC. It must need no data, or else lack kNoMulti
+// and be about some keys, all keys or the server. WATCH and the like are excluded.
 bool may_be_queued(const CommandSpec& spec);
-// Whether the request is an internal client's EXEC. After -UNCERTAIN such a client retries if it
-// finds no effect, so the first attempt must never take effect later. An election ensures that
-// within one group if it discards uncommitted writes. Otherwise the EXEC needs the commit record of
-// a distributed transaction.
+// Tests only whether the request is an EXEC from an internal client, such as a load. That client
+// retries after -UNCERTAIN, so the first attempt must never take effect later. Unless elections
+// discard uncommitted writes, the caller must therefore run it as a distributed transaction.
 inline bool needs_commit_record(const Request& request) {
   return request.by_internal_client && request.client != nullptr;
 }
@@ -97,8 +96,8 @@ struct ExecPlan {
   ExecPlan(const ExecPlan&) = delete;  // the commands view its keys
   ExecPlan& operator=(const ExecPlan&) = delete;
 
-  // Returns false if the arguments are malformed, name a command that is not allowed in a
-  // transaction, or do not list its keys first. Call it only once.
+  // Fills this plan from a DYN.EXEC. Returns false if the arguments are malformed, have a command
+  // that is not allowed in a transaction, or omit a command's keys from the key list. Call it once.
   bool parse(const Request& exec, const ShardEnv& env);
 };
 

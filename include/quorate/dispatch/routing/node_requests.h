@@ -26,8 +26,8 @@ class ShardEnv;
 
 inline constexpr uint64_t kNodeResponseTimeoutUs = 1'000'000;
 
-// Whether a command such as CLIENT PAUSE, which Redis applies to one server, also applies to other
-// nodes. Clients of a Redis Cluster send such a command to each node themselves.
+// Whether commands that Redis applies to one server, such as CLIENT PAUSE, apply to all nodes of
+// the cluster. With `cluster-enabled yes` they do not, because clients send them to each node.
 bool acts_as_one_server(const ShardEnv& env);
 
 struct NodeResponse {
@@ -40,8 +40,8 @@ struct NodeResponse {
 using NodeResponses = std::vector<NodeResponse>;
 using NodeCalls = runtime::Join<NodeResponse>;
 
-// Sends a request to all other nodes at once. The Join ends when each has responded or failed. A
-// node that the view shows as down is not waited for and is left out.
+// Sends a request to all other nodes at once. The returned Join completes when each has responded
+// or failed. A node that is known to be down is not waited for, and is missing from the results.
 NodeCalls call_other_nodes(ShardEnv& env, cluster::PeerService service, std::string_view body,
                            uint64_t timeout_us);
 // Like call_other_nodes(), for a client's request.
@@ -54,7 +54,7 @@ NodeCalls run_admin_command(ShardEnv& env, Args args, uint64_t timeout_us = kNod
 // not respond".
 std::optional<std::string> first_failure(const ShardEnv& env, const NodeResponses& responses);
 
-// Serves the requests of other nodes.
+// Registers the handler for the commands that run_on_other_nodes() and run_admin_command() send.
 void serve_node_requests(DispatchEnv& env, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -42,7 +42,7 @@ class DispatchEnv;
 inline constexpr uint8_t kBatchEndingMask = 0x0f;
 // The batch was sent for another term than the leader's current one.
 inline constexpr uint8_t kBatchOfOtherTerm = 0x40;
-// The outcome is uncertain, so the sender must ask for the receipt to learn what took effect.
+// The outcome is uncertain, so the sender must fetch the batch's recorded replies (its receipt).
 inline constexpr uint8_t kBatchInDoubt = 0x80;
 
 // Decodes one command, adds it to the last batch of `run`, and returns its number of keys, or 0 if
@@ -55,9 +55,9 @@ class PeerRequests {
  public:
   explicit PeerRequests(DispatchEnv& env) : env_(env) {}
 
-  // REQUIRES: this object lives as long as requests arrive.
+  // Registers the handlers for forwarded batches. REQUIRES: this object outlives their last call.
   void serve(cluster::PeerCalls& calls);
-  // Starts the runs of this turn, in the order in which they were opened.
+  // Starts the batches that have arrived in this pass of the event loop, in their order.
   void start_runs();
   void flush();
 
@@ -66,7 +66,7 @@ class PeerRequests {
 
   void receive(cluster::PeerService service, const object::NodeId& from, std::string_view body,
                cluster::PeerCalls::Reply reply);
-  // Returns the run to which the caller adds a batch of that node.
+  // Returns a BatchRun that has not started and has room for another batch from `peer`.
   BatchRun& open_run(const object::NodeId& peer);
   void add_batch(const std::shared_ptr<Call>& call, std::string_view request,
                  const coordinator::ReceiptId& receipt);

@@ -19,7 +19,7 @@ class RefusalWatch {
  private:
   struct Episode {
     uint64_t counted = 0;  // the counter a second ago
-    uint64_t errors = 0;   // It is 0 between episodes.
+    uint64_t errors = 0;   // errors since the refusals began; 0 after they have ended
     uint64_t seconds = 0, quiet_seconds = 0;
   };
 

@@ -36,11 +36,12 @@ runtime::Status load_keys_blocking(ShardEnv& env, const Request& request);
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
 }
-// The error for a request that was not admitted. One with an errno comes from reading the disk.
+// Returns the error reply for a request that was refused before it ran. An error that has an errno
+// comes from reading the key from disk.
 inline std::string admission_error_text(const runtime::Error& error) {
   return error.errno_value != 0 ? load_error_text(error) : error_text(error);
 }
-// The error while a script runs for long. `killer` is the command that stops it.
+// Returns the -BUSY error that clients get during a slow script. `killer` names the kill command.
 inline std::string busy_text(std::string_view killer) {
   return "BUSY Redis is busy running a script. You can only call " + std::string(killer) +
          " or SHUTDOWN NOSAVE.";
@@ -53,8 +54,8 @@ inline std::string misconf_text(const std::string& reason) {
 // Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
 bool replies_anyway(const CommandSpec* spec, Replies replies);
 
-// Whether the reply is a refusal, which does not depend on the data. Any other error, such as
-// WRONGTYPE, may have been caused by a write that never commits, and so may any reply of a script.
+// Whether the reply is an error that refuses a request regardless of the stored data. Other errors,
+// such as WRONGTYPE, might be caused by a write that never commits. Do not pass a script's reply.
 bool is_independent_of_data(std::string_view reply);
 
 // Whether the request moves or copies a value that is so large that it must be done in pieces.

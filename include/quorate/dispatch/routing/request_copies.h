@@ -59,7 +59,7 @@ class RequestCopies {
     size_ += encoded.size();
     return this->encoded().substr(size_ - encoded.size());
   }
-  // REQUIRES: the request's arguments view the result of store_encoded().
+  // Adds a request without copying it. REQUIRES: its arguments view the result of store_encoded().
   void add_stored(const Request& request) {
     const size_t first_arg = args_.size();
     args_.insert(args_.end(), request.args.begin(), request.args.end());

@@ -18,17 +18,20 @@
 
 namespace quorate::redis {
 
-// Calls `changed` when a majority has the change on disk, and it is in effect on all reachable
-// nodes. `change` runs again if another node's change has come first.
+// Applies `change` to the cluster's definitions of this kind, such as ACL users. Calls `changed` on
+// an error, or once a majority has stored the result and all reachable nodes use it. `change` runs
+// again if another node's change has come first.
 void commit_texts(ShardEnv& env, cluster::TextKind kind, TextChange change, TextsChanged changed);
 // Like the above, for a command: it then sends the client `reply` or the error.
 void commit_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
                   std::string reply);
 std::string error_reply_of(const runtime::Error& failure);
 
-// Whether enough members respond to change or to fetch the definitions.
+// Whether enough members respond to change or fetch the definitions (ACL users, functions and so
+// on). That takes a majority, unless the cluster's writes need none.
 bool has_definition_quorum(const cluster::ClusterView& view);
-// Reads the definitions from a majority and stores the newest. Returns false without a majority.
+// Reads the definitions from a majority and stores the newest on this node. Returns false if too
+// few members respond or storing fails.
 runtime::Async<bool> fetch_definitions(ShardEnv& env);
 
 void serve_shared_definitions(ShardEnv& env, cluster::PeerCalls& calls);

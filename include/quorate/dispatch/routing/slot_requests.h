@@ -71,12 +71,12 @@ runtime::Async<bool> await_intents(ShardEnv& env, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 
 // Runs the request for these slots on every shard of this node, even if other nodes lead them.
-// `done` gets the part once this shard's changes so far have committed.
+// `done` gets this node's reply once this shard's changes so far have committed.
 void run_for_slots(DispatchEnv& env, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done);
 
-// Runs the request for these slots on `node`, or here if that is empty, provided that it leads them
-// and has caught up. Only a failure may be reported before this returns.
+// Runs the request for these slots on `node`, or on this node if `node` is empty. That node refuses
+// unless it leads them and has caught up. Within this call `done` can only get a failure.
 void request_for_slots(DispatchEnv& env, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done);

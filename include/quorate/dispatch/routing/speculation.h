@@ -23,8 +23,8 @@ class DispatchEnv;
 
 class Speculation {
  public:
-  // REQUIRES: no other speculation is under way, no transaction is preparing its commands, and
-  // end() follows.
+  // Begins to record changes so that they can be undone. REQUIRES: no other speculation is under
+  // way, no transaction is preparing its commands, and end() follows.
   Speculation(DispatchEnv& env, const Request& request);
   Speculation(const Speculation&) = delete;
   Speculation& operator=(const Speculation&) = delete;
@@ -34,11 +34,11 @@ class Speculation {
   // Notes that a key was read without a lease. Only a commit can then prove that this node is still
   // the leader, so the speculation is abandoned if it changes nothing.
   void note_unleased_key() { needs_change_ = true; }
-  // Whether the key is in the same group as all keys so far. Changes in two groups would not be
-  // atomic, because an election could discard those of one.
+  // Whether the key is in the same consensus group as the first key that was passed. Changes in two
+  // groups would not be atomic, because an election could discard those of one.
   bool stays_in_group(const object::Key& key);
   void note_counted_call(const CommandSpec& spec) { counted_calls_.push_back(&spec); }
-  // Keeps the changes and returns true, or undoes them.
+  // Ends the speculation. Undoes its changes and returns false if it is abandoned, or keeps them.
   bool end(const Request& request);
 
  private:

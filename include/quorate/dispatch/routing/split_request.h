@@ -51,8 +51,8 @@ class SplitRequest {
   // Whether a later attempt may succeed after this error. That includes -NOQUORUM for keys with a
   // sloppy quorum, which get fallback nodes as soon as the failure of their replicas is detected.
   static bool may_retry(ShardEnv& env, const Request& request, ErrorCode code);
-  // `reply_sink` gets the combined reply. REQUIRES: divides(request), and the request's arguments
-  // and keys stay valid until the last part() has been used.
+  // Splits the request by key. `reply_sink` gets the combined reply. REQUIRES: divides(request),
+  // and the request's arguments and keys stay valid until the last part() has been used.
   SplitRequest(const ShardEnv& env, const Request& request, std::shared_ptr<ReplySink> reply_sink);
 
   size_t size() const { return request_.keys.size(); }

@@ -28,10 +28,10 @@ struct Parcel {
 struct CommitPlan {
   storage::CommitId commit;
   Locks locks = Locks::release;
-  std::vector<Parcel> branches;               // all that have locks
+  std::vector<Parcel> branches;               // the participants that hold locks
   std::string effects = {};                   // DecisionEffects
-  std::optional<uint16_t> receipt_slot = {};  // If it is set, this slot of the origin decides.
-  bool has_large_values = false;              // These are written first (value_spill.h).
+  std::optional<uint16_t> receipt_slot = {};  // If set, this slot stores the commit record.
+  bool has_large_values = false;              // They are written before the prepare phase.
   bool may_skip_syncs = false;                // No fsync is needed between the phases.
 };
 

@@ -32,8 +32,8 @@ class DistributedTransaction {
   // if its keys cannot be locked and SplitRequest::must_run_per_key().
   static void start_divisible(DispatchEnv& origin, const Request& request,
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
-  // Whether the read may lock its keys to be atomic. In a cluster, locks need a write quorum.
-  // Without one the caller reads key by key, which is safe because those keys cannot change either.
+  // Whether a multi-key read can lock its keys to be atomic. In a cluster each key needs a write
+  // quorum, and SplitRequest::must_run_per_key() must be false. Else the caller reads key by key.
   static bool can_lock_for_read(DispatchEnv& origin, const Request& request);
 
   DistributedTransaction(DispatchEnv& origin, Request request, std::shared_ptr<ReplySink> sink,
@@ -54,7 +54,7 @@ class DistributedTransaction {
 
   DispatchEnv& origin_;
   const std::shared_ptr<ReplySink> sink_;
-  bool any_keys_;                // It is also set when a command turns out to need linked keys.
+  bool any_keys_;                // The commands are allowed to use keys that they do not name.
   const RunPerKey run_per_key_;  // null unless it began with start_divisible()
   RequestCopies request_;
   cluster::DatabaseMap databases_;  // the mapping under which the request's keys were computed

@@ -19,9 +19,9 @@ namespace quorate::redis {
 
 class KeyLock {
  public:
-  // Which of the commands survive a crash. With `all_or_nothing` the changes must fit into memory:
-  // a lone node's checkpoints wait for the lock, and a cluster prepares the commands if it can.
-  // A key that has only some pieces of DYN.RESTORE is removed in any case.
+  // Which of the commands survive a crash. With `all_or_nothing` the changes must fit into memory,
+  // because a lone node delays checkpoints until the unlock, and a cluster uses two-phase commit if
+  // it can. With either value, a key that has only some pieces of DYN.RESTORE is removed.
   enum class Crash : uint8_t { all_or_nothing, any_prefix };
   using Reply = runtime::Async<std::string>;
 

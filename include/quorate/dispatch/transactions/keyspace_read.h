@@ -13,11 +13,11 @@
 
 namespace quorate::redis {
 
-// Whether the command is one of these four, and all members have a data format in which they can
-// list a transaction's keys.
+// Whether the command is KEYS, SCAN, DBSIZE or RANDOMKEY, and all members have a data format in
+// which they can list a transaction's keys.
 bool can_read_keyspace(const ShardEnv& origin, const CommandSpec& spec);
-// Returns the client's reply. REQUIRES: can_read_keyspace(), and no command of the transaction is
-// in flight.
+// Runs the command as the transaction sees the keys, and returns the client's reply. REQUIRES:
+// can_read_keyspace(), and no command of the transaction is in flight.
 runtime::Async<std::string> read_keyspace(DispatchEnv& origin, TransactionCoordinator& transaction,
                                           const Request& request);
 

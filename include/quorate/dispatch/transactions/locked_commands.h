@@ -29,11 +29,12 @@ struct LinkStep;
 
 class LockedCommands {
  public:
-  // With `any_keys` the commands may use keys that they do not name.
+  // With `any_keys` the commands are allowed to use keys that they do not name.
   LockedCommands(DispatchEnv& origin, TransactionDriver& driver, bool any_keys)
       : origin_(origin), driver_(driver), any_keys_(any_keys) {}
 
-  // Returns the reply. REQUIRES: it is called once, and the request stays valid until it ends.
+  // Runs the command or the MULTI/EXEC, and returns its reply. REQUIRES: it is called once, and the
+  // request stays valid until it ends.
   runtime::Async<std::string> run(const Request& request);
 
  private:

@@ -21,7 +21,8 @@ namespace quorate::redis {
 
 class DispatchEnv;
 
-// REQUIRES: the command does not write, and SplitRequest::divides(request).
+// Starts an atomic read of several keys, which takes locks only after a conflict. `sink` gets the
+// reply. REQUIRES: the command does not write, and SplitRequest::divides(request).
 void start_optimistic_read(DispatchEnv& origin, const Request& request,
                            std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
 

@@ -24,11 +24,13 @@ class DispatchEnv;
 
 using PrefixReplies = runtime::Async<std::vector<std::string>>;
 
-// Whether the request uses only the one key that it names, with the cluster's quorums.
+// Whether the request can be passed to commit_prefix(): it uses only the one key that it names,
+// with the cluster's quorums, and neither publishes nor needs the connection's shard.
 bool may_join_prefix(const Request& request);
 // Whether may_join_prefix() is true, and the request is a read that any replica can serve.
 bool may_join_read_prefix(const Request& request);
-// Whether the reply must be discarded, because the request may succeed if it is routed by itself.
+// Whether the reply is an error that must be discarded, because the request may succeed when it is
+// sent again alone, outside its batch.
 bool needs_own_routing(const Request& request, std::string_view reply);
 
 // Runs reads: one round of requests reads the keys with their versions, and a second validates the

@@ -44,7 +44,7 @@ class PreparedKeys {
   const ByName& of(uint16_t db) { return by_database_[db]; }
   // Forgets the keys, but not the flushes.
   void forget() { by_database_.clear(); }
-  // The transaction sees no committed key of a database that it has flushed.
+  // Records that the transaction has flushed these databases, which hides their committed keys.
   void note_flushed(const std::vector<uint16_t>& databases) { flushed_.insert_range(databases); }
   bool has_flushed() const { return !flushed_.empty(); }
   bool has_flushed(uint16_t db) const { return flushed_.contains(db); }
@@ -65,8 +65,8 @@ class PreparedView {
   PreparedView(DispatchEnv& env, uint64_t transaction_id, uint16_t db);
 
   const std::set<SlotAndName>& changed_keys() const { return changed_; }
-  // Calls `read`, during which the key has the value that the transaction sees. It does not call it
-  // for a key that the transaction's flush has removed.
+  // Calls `read`, during which the key has the value that the transaction sees. `read` is not
+  // called for a key that the transaction's flush has removed.
   void read(const SlotAndName& key, const std::function<void()>& read) const;
 
  private:
@@ -75,7 +75,7 @@ class PreparedView {
   std::set<SlotAndName> changed_;
 };
 
-// Returns a participant's response to the request.
+// Serves a request of PreparedKeys::fetch(): lists the keys that the transaction has changed here.
 std::string list_prepared_keys(DispatchEnv& env, std::string_view request);
 
 }  // namespace quorate::redis

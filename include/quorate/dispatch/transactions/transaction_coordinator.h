@@ -64,8 +64,8 @@ class TransactionCoordinator {
     std::string reply = {};
   };
 
-  // `script_lock` is for a script that may use other keys than `keys`. The transaction then takes
-  // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
+  // Set `script_lock` for a script that is allowed to use other keys than `keys`. The transaction
+  // then takes the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
   TransactionCoordinator(DispatchEnv& origin, std::span<const object::Key> keys, bool script_lock);
 
   // Whether all keys are in one group and shard, and have one leader.
@@ -85,8 +85,8 @@ class TransactionCoordinator {
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
-  // Locks those keys that are free, without waiting. It may replace or follow lock(). The result
-  // has the keys whose state is not LockState::locked, by Key::id(). REQUIRES:
+  // Locks those keys that are free, without waiting. Call it instead of lock() or after it. The
+  // result has the keys whose state is not LockState::locked, by Key::id(). REQUIRES:
   // ClusterView::may_discard_writes().
   using LockStates = boost::unordered_flat_map<uint64_t, LockState>;
   runtime::Async<LockStates> try_lock();
@@ -114,11 +114,11 @@ class TransactionCoordinator {
   // Returns what the last call of prepared_keys() has listed.
   PreparedKeys& listed_keys() { return prepared_keys_; }
   // Whether flushes and large values can be prepared too, so that the whole transaction commits at
-  // its end. That is not so if the transaction is loose, or while a member has an older data
-  // format. REQUIRES: locking has begun.
+  // its end. It is false if the transaction commits without prepare records (is_loose()), or while
+  // a member has an older data format. REQUIRES: locking has begun.
   bool commits_once() const { return commits_once_; }
-  // Adds a flush of the databases, and discards the changes that were prepared in them. Returns the
-  // error reply, or an empty text. REQUIRES: commits_once(), and no run() is in flight.
+  // Adds a flush of the databases to the transaction, and discards its prepared changes in them.
+  // Returns an error reply, or "". REQUIRES: commits_once(), and no run() is in flight.
   runtime::Async<std::string> flush(std::vector<uint16_t> databases);
   // Drops the search indexes if the transaction has flushed database 0. The commit calls this too.
   runtime::Async<void> drop_flushed_indexes();
@@ -148,7 +148,8 @@ class TransactionCoordinator {
   static std::string_view reply_after(Outcome outcome, std::string_view reply);
   // Makes end() abort, which drops the prepared changes.
   void refuse_commit() { refused_ = true; }
-  // Whether a participant has refused a step, or has not responded.
+  // Whether the transaction can no longer commit: a participant has refused a request or has not
+  // responded, or refuse_commit() was called.
   bool was_refused() const { return refused_; }
   bool is_loose() const { return is_loose_; }
   // Notes an effect outside run() that an abort cannot undo.
@@ -161,7 +162,7 @@ class TransactionCoordinator {
   enum class Effects : uint8_t { none, irrevocable, unknown };
   struct Participant {
     Destination at;
-    // Whether it was sent a step, and has not been told to release its locks since.
+    // Whether the participant was sent a request, and has not been told to release its locks since.
     bool contacted = false;
     std::vector<object::Key> keys = {};  // the keys that the lock phase locks there
     TransactionChanges changes = {};     // prepared there and not yet committed

@@ -26,17 +26,18 @@ class TransactionDriver {
   using Outcome = TransactionCoordinator::Outcome;
   struct Options {
     std::span<const object::Key> keys;  // They must stay valid until lock() ends.
-    // Whether the commands may use other keys too. A lone node then locks all slots, and a cluster
-    // takes its script lock.
+    // Whether the commands are allowed to use keys outside `keys`. A lone node then locks all
+    // slots, and a cluster takes its script lock.
     bool any_keys = false;
-    bool is_long = false;  // It will take many turns.
+    bool is_long = false;  // The locks are held for many passes of the event loop.
     // Without `is_atomic`, a crash of a lone node may keep a prefix of the commands. With
     // `restores`, the node then removes the key if it has only some pieces of DYN.RESTORE.
     bool is_atomic = true, restores = false;
-    // If set, locking fails unless the disks and replicas can accept the writes of this request.
+    // If this is a write, a lone node fails to lock unless its disk accepts the write. In a cluster
+    // the transaction uses the request's W, if that is higher than the cluster's.
     const Request* request = nullptr;
-    // If set, the changes since this ChangeLog::mark() become a part of the transaction. They must
-    // be in the current journal batch.
+    // If set, a lone node that gets its locks without waiting makes the changes since this
+    // ChangeLog::mark() a part of the transaction. They must be in the current journal batch.
     std::optional<uint64_t> changes_since = {};
     // See TransactionCoordinator::stop_locking_if(). If it is set, two-phase commit is used even if
     // the node has meanwhile become a lone one.
@@ -47,7 +48,7 @@ class TransactionDriver {
   explicit TransactionDriver(DispatchEnv& origin, std::shared_ptr<ReplyBudget> budget = nullptr)
       : origin_(origin), budget_(std::move(budget)) {}
 
-  // On failure nothing is locked, and the error is the text of the client's reply.
+  // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   runtime::Async<runtime::Status> lock(Options options);
   // Uses the locks of an enclosing transaction instead of lock(). `outer` is null if that
   // transaction has locked all slots of a lone node.

@@ -81,14 +81,14 @@ class TransactionParticipant {
   static constexpr uint8_t kLongWait = 4;
   static constexpr uint8_t kRemoteKeys = 8;
   static constexpr uint8_t kBeginBranch = 16;  // begin the branch; without this flag it must exist
-  // With kCommit: one-phase commit. The outcome is still open, and the changes are applied only if
-  // their keys are still locked and led here.
+  // With kCommit: one-phase commit. This participant decides: it applies the changes only if their
+  // keys are still locked and this node still leads them.
   static constexpr uint8_t kOnePhase = 32;
-  // With kPrepare: do not wait for a lock. If kLongWait is set too, wait half as long as a script,
-  // so that this step is the victim of a deadlock with one.
+  // With kPrepare: do not wait for a lock. If kLongWait is set too, do wait, but half as long as a
+  // script does, so that in a deadlock with a script this request times out first.
   static constexpr uint8_t kNoWait = 32;
-  // Run the commands, keep their changes and roll them back; otherwise they take effect at once.
-  // This makes nothing durable. The vote of two-phase commit is CommitRequest::Kind::prepare.
+  // Run the commands, record their changes and roll them back. Without this flag they take effect
+  // at once. Nothing becomes durable: the vote of two-phase commit is CommitRequest::Kind::prepare.
   static constexpr uint8_t kPrepare = 64;
   static constexpr uint8_t kCommit = 128;  // the step carries prepared changes to apply
   // For a step that commits or ends the branch, `uncertain` means that too few replicas may have
@@ -120,7 +120,7 @@ class TransactionParticipant {
   // Serves the steps of other nodes, and the other peer services of this folder. REQUIRES: the
   // ShardEnv and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
-  // Refuses new branches from other nodes from now on.
+  // From now on, refuses to take part in new transactions of other nodes.
   void close() { closed_ = true; }
   // Handles a step or a commit request from node `from`. `done` may be called before this returns.
   void handle(cluster::PeerService service, const object::NodeId& from, std::string_view request,
@@ -142,10 +142,11 @@ class TransactionParticipant {
   // calls it.
   void check_branches();
   // Returns the slots that must not be handed over to a new leader yet. These are all slots of each
-  // loose branch that has prepared changes and a slot that this node no longer leads. The new
-  // leader must find those changes here, unless they are aborted.
+  // transaction that has prepared changes only in memory (Protocol::loose), and has locked a slot
+  // that this node no longer leads. If it commits, the new leader must find its changes here.
   object::SlotSet before_handover();
-  // Whether a branch is writing a large value in pieces.
+  // Whether an open transaction is writing a large value here, or has made any change without a
+  // prepare phase, as the pieces of DYN.RESTORE do.
   bool is_writing_large_value() const;
   size_t size() const { return branches_.size(); }
   // Whether a transaction is being completed after a failure, which may take long.
@@ -156,7 +157,7 @@ class TransactionParticipant {
   using Branch = TransactionBranch;
   friend class TransactionStep;
 
-  // REQUIRES: the keys are of one slot, and no other command uses them.
+  // Locks the keys for `branch`. REQUIRES: they are of one slot, and no other command uses them.
   void lock(Branch& branch, std::span<const object::Key> keys);
   // Locks the key unless that would have to wait. REQUIRES: Branch::arrived, and no step of the
   // branch is locking.
@@ -177,8 +178,8 @@ class TransactionParticipant {
   const std::unique_ptr<SharedTransactions> shared_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Branch>> branches_;  // by transaction id
   std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
-  // The kNoWait steps whose keys still wait for Admission, by SlotLockTable::id_of() of those keys.
-  // Such a step is refused when another one locks one of its keys.
+  // The kNoWait requests that still wait for Admission, by the Key::id() of each of their keys.
+  // Such a request is refused when another request locks one of these keys.
   boost::unordered_flat_map<uint64_t, TransactionStep*> no_wait_steps_;
   // For each node, the incarnation that last began a transaction here.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;

@@ -1,5 +1,5 @@
 // ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, while a snapshot fixes its
-// point in time, for a query that writes would starve, and for backpressure.
+// point in time, for a query that concurrent writes would starve, and for backpressure.
 //
 // A cluster stores a CLIENT PAUSE with the definitions that its nodes share, such as ACL users
 // (StoredPause). A node that starts or returns fetches those before it runs a command on data
@@ -65,7 +65,7 @@ class ClientPause {
   uint64_t remaining_ms() const;  // REQUIRES: is_by_command().
   // Begins or ends the pause if the cluster's StoredPause has changed. Call it with each new view.
   void follow(const cluster::ClusterView& view);
-  // Whether the last view has a StoredPause, even if that has ended.
+  // Whether the latest cluster view contains a StoredPause, even one that has ended.
   bool is_stored() const { return !stored_.value.empty(); }
   // Pauses all commands while a snapshot fixes its point in time.
   void set_by_snapshot(bool paused);
@@ -83,9 +83,9 @@ class ClientPause {
   }
   // Whether the command may run although applies_to() is true for it.
   bool exempts(const Request& request) const;
-  // Blocks the connection until the pause is relaxed.
+  // Blocks the connection until the pause ends, or shrinks from all commands to writes only.
   void hold(Connection& connection);
-  // Posts `task` when the pause is relaxed.
+  // Posts `task` when the pause ends, or shrinks from all commands to writes only.
   void when_relaxed(runtime::Task task) { tasks_.push_back(std::move(task)); }
   void remove(const Connection& connection);
   size_t waiting_sessions() const { return waiting_.size(); }

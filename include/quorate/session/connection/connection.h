@@ -80,7 +80,7 @@ class Connection : public runtime::StreamHandler,
     flight_.add(reply.request_bytes);
     return reply;
   }
-  // Whether the next request must wait until all earlier ones have their replies.
+  // Whether the unanswered requests are too many or too large for another one to start.
   bool has_too_much_in_flight() const {
     return replies_.has_pending() &&
            (flight_.is_exceeded() || replies_.pending_count() >= kPendingMax);
@@ -94,7 +94,7 @@ class Connection : public runtime::StreamHandler,
   // Streams a large payload behind the replies so far. Whenever all output has been sent, `more`
   // appends the next piece to the buffer, until it returns false.
   void send_from(std::move_only_function<bool(OutputBuffer&)> more);
-  // Sends the replies that are ready. It is called once for each entry in Shared::to_flush.
+  // Sends the ready replies. Each event loop pass ends by calling it for all of Shared::to_flush.
   void end_turn();
   // Disconnects the client if it exceeds a hard limit, or has exceeded the soft output limit for
   // too long.
@@ -131,7 +131,7 @@ class Connection : public runtime::StreamHandler,
   runtime::Stream& stream() { return *stream_; }
   // Whether resume() has work to do once all pending replies are complete.
   virtual bool has_waiting_input() const = 0;
-  // Runs the waiting requests, and resumes reading if it may.
+  // Runs the buffered requests, and reads from the socket again unless much input still waits.
   virtual void resume() = 0;
   void resume_later();
   // These two calls enclose the running of a series of parsed requests.
@@ -139,13 +139,14 @@ class Connection : public runtime::StreamHandler,
   void end_requests();
   bool is_running() const { return is_running_; }
   void mark_for_flush();
-  // `bytes` is the input that has not run yet.
+  // Disconnects the client if `bytes`, the size of its input that has not run yet, exceeds
+  // client-query-buffer-limit, or if it exceeds another hard limit. Internal clients are exempt.
   void enforce_input_limit(size_t bytes);
-  // When the stream has reported its end, these two are called in this order.
+  // Session calls these two in this order when the socket has closed.
   void discard_output();
   void release_stream() { stream_.reset(); }
-  // The unused end of a buffer that has just grown is not resident, so a buffer in use counts by
-  // its size. An empty one counts by the capacity that it keeps.
+  // Estimates the resident memory of a buffer. A buffer in use counts by its size, because the
+  // unused end of one that has just grown is not resident. An empty buffer counts by its capacity.
   template <class Buffer>
   static size_t resident_bytes(const Buffer& buffer) {
     return buffer.empty() ? buffer.capacity() : buffer.size();

@@ -32,7 +32,7 @@ class ConnectionLimits {
   ConnectionLimits(ShardEnv& env, const ClientState& client, ClientMemory& memory)
       : env_(env), client_(client), memory_(memory) {}
 
-  // Reads the shard's settings.
+  // Updates enabled() from the shard's current settings.
   void update();
   // Whether a hard limit is configured, so that it must be checked after every reply.
   bool enabled() const { return enabled_; }

@@ -27,7 +27,7 @@ class FlightBudget {
     // REQUIRES: the budget outlives all calls.
     explicit Share(FlightBudget& budget) : budget_(budget) {}
 
-    // REQUIRES: `bytes` is not 0.
+    // Counts a request that has started. REQUIRES: `bytes` is not 0.
     void add(size_t bytes) {
       if (bytes_ == 0) ++budget_.connections_;
       bytes_ += bytes;
@@ -54,7 +54,7 @@ class FlightBudget {
   explicit FlightBudget(const storage::StoreSettings& settings) : settings_(settings) {}
 
   size_t bytes() const { return bytes_; }
-  // Whether a connection probably cannot start all requests of a large read.
+  // Whether more than half of the budget is in use, or many connections have requests in flight.
   bool is_tight() const {
     return connections_ != 0 && (connections_ > kFewConnections || exceeds(2 * bytes_));
   }

@@ -28,9 +28,9 @@ class PlacementGate {
         spanning_writes_(spanning_writes),
         connections_(connections) {}
 
-  // Returns nothing if the request may run. It returns `go_on` after it has replied with an error,
-  // and `stop` after it has blocked the session, which must dispatch the request again later.
-  // `uses_any_keys` is for an EXEC that may use keys that it does not name.
+  // Holds the request back if keys must first move to other slots. Returns nothing if it can run
+  // now, `go_on` after an error reply, and `stop` if the session must dispatch it again once it is
+  // unblocked. `uses_any_keys` is for an EXEC that may use keys that it does not name.
   std::optional<Dispatch> intercept(Connection& connection, const Request& request,
                                     bool uses_any_keys = false);
   // Applies a new state of the rules to the shard and its sessions. `has_served` is false for a

@@ -72,7 +72,7 @@ class ReplyQueue {
   bool complete(PendingReply& reply);
   // Brings pending_bytes() up to date with what was written to tail().
   void count_tail();
-  // Frees all replies, and mutes those that are still to come.
+  // Frees all buffered replies. The reserved replies that are incomplete are discarded on arrival.
   void discard();
 
  private:

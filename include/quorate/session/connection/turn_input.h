@@ -49,8 +49,8 @@ class TurnInput {
   // Runs the collected requests, and returns the emptied batch. A session uses that batch to parse
   // input from its own buffer.
   RequestBatch& batch();
-  // Prefetches the entries of the batch's keys, whose cells were prefetched before, and then the
-  // elements that the requests name.
+  // Prefetches into the CPU cache the stored entries of the batch's keys, and then the elements
+  // that the requests name, such as hash fields. Parsing has prefetched the hash table cells.
   void prefetch_entries();
 
  private:

@@ -23,9 +23,9 @@ class TurnLimit {
 
   // Whether a write may start now.
   bool has_room() const { return log_.mark() < full_at_; }
-  // Calls `write` in a later turn that has room. REQUIRES: !has_room().
+  // Calls `write` in a later pass of the event loop, when has_room(). REQUIRES: !has_room() now.
   void wait(runtime::Task write);
-  // It must be called after the batch of each turn was written.
+  // Allows another kBytes, unless writes wait. Call it after each pass has written the journal.
   void end_turn() {
     if (waiting_.empty()) full_at_ = log_.mark() + kBytes;
   }
@@ -35,8 +35,8 @@ class TurnLimit {
 
   runtime::Loop& loop_;
   const storage::ChangeLog& log_;
-  // The ChangeLog::mark() at which the turn is full. It is 0 while writes wait, so that new ones
-  // cannot overtake them.
+  // The position in the change log at which has_room() becomes false. It is 0 while writes wait, so
+  // that new ones cannot overtake them.
   uint64_t full_at_ = log_.mark() + kBytes;
   std::deque<runtime::Task> waiting_;  // A call of resume() is posted unless it is empty.
 };

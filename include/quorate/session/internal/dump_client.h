@@ -24,9 +24,9 @@ class SnapshotParticipant;
 
 using SaveEnded = std::move_only_function<void(runtime::Status)>;
 
-// Returns the stream for a session of `env` with InternalClient::sees_stored. It writes and
-// syncs `file`, which must be empty, on `disk`. A dump for a Redis replica has this node's own
-// copies of the keys, because the replication stream continues from those.
+// Returns an internal client, for a session with InternalClient::sees_stored. On `disk` it writes
+// the dump to `file`, which must be empty, and syncs it. A dump for a Redis replica has this node's
+// own copies of the keys, because the replication stream continues from those.
 //
 // With an `origin` the file has that server's dialect and RDB version, or the oldest later version
 // that can represent the keys. The save fails if no version can. REQUIRES: a dump for a replica has

@@ -75,7 +75,8 @@ struct LoadHandler {
   std::move_only_function<void(runtime::Result<LoadedFiles>)> ended;
 };
 
-// Before a successful load ends, it records what it has skipped (cluster/left_out.h).
+// Returns the internal client that loads `files`. After a successful load it stores the numbers of
+// skipped keys and commands (cluster/left_out.h), and then calls `handler.ended`.
 std::unique_ptr<runtime::Stream> make_file_loader(ShardEnv& env, SourceFiles files,
                                                   LoadHandler handler);
 

@@ -47,7 +47,7 @@ class LocalClient : public runtime::Stream {
   // Returns the request to which the current call of replied() belongs. The result is valid until
   // the parser is used again.
   Args replied_request(RequestParser& parser) const;
-  // Schedules a call of make_requests() for a later turn.
+  // Schedules a call of make_requests() for a later pass of the event loop.
   void go_on();
 
  private:

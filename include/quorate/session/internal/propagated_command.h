@@ -30,7 +30,7 @@ inline constexpr std::string_view kKeepsEmptyDocument = "DYN.KEEP";
 // error there. Backups and the transactions of the replication stream use it.
 inline constexpr std::string_view kOptionalCommandScript = "redis.pcall(unpack(ARGV))";
 
-// Returns nothing if the command needs no change. The result views the words of `command`.
+// Returns the rewritten command, which points into `command`, or nothing if it needs no change.
 std::optional<std::vector<std::string_view>> client_form_of(Args command,
                                                             ServerKind origin = ServerKind::redis);
 // Whether the command may change other values in Quorate than it did on the `origin` server. It

@@ -18,7 +18,7 @@ namespace quorate::redis {
 
 class PieceRestore {
  public:
-  // A client may take this long for its next piece.
+  // A client that sends no further piece within this time is disconnected.
   static constexpr uint64_t kIdleUs = 30'000'000;
 
   PieceRestore(DispatchEnv& origin, const Request& request, KeyLock::Crash crash)
@@ -26,8 +26,8 @@ class PieceRestore {
 
   KeyLock& lock() { return lock_; }
   bool has_ended() const { return state_ == State::ended; }
-  // `words` are the arguments of DYN.RESTORE or, for the only piece, of RESTORE. REQUIRES: the
-  // restore has not ended, and the previous piece has its reply.
+  // Writes one piece. `words` are the arguments of DYN.RESTORE or, for the only piece, of RESTORE.
+  // REQUIRES: the restore has not ended, and the previous piece has its reply.
   KeyLock::Reply write(std::vector<std::string> words, bool last);
   // Removes the pieces written so far, and releases the lock. Returns `reply`, or an error if the
   // lock was lost. REQUIRES: as for write().

@@ -49,7 +49,7 @@ class RequestRouter {
   // Runs a command for which counts_receivers() is true. It waits for all earlier replies, except
   // those of other such commands.
   Dispatch publish(const Request& request);
-  // Sends the batches, or starts the segment, that have been filled.
+  // Sends the requests that were collected in batches or in a PipelineSegment since the last call.
   void flush();
   // Drops the unsent batches and segment, and aborts an unfinished DYN.RESTORE. It is called when
   // the connection has closed.

@@ -21,7 +21,7 @@ class RestoreRequests {
   RestoreRequests(const RestoreRequests&) = delete;
   RestoreRequests& operator=(const RestoreRequests&) = delete;
 
-  // Whether run() must run the request.
+  // Whether the request is a DYN.RESTORE or a RESTORE with a large payload, and so is for run().
   static bool applies_to(DispatchEnv& env, const Request& request) {
     return request.spec->restores && has_pieces(env, request);
   }
@@ -34,7 +34,7 @@ class RestoreRequests {
   struct OpenRestore;
 
   static bool has_pieces(DispatchEnv& env, const Request& request);
-  // `connection` keeps this object alive.
+  // Writes the pieces of one DYN.RESTORE as they arrive. `connection` keeps this object alive.
   runtime::Async<void> write_pieces(std::shared_ptr<Connection> connection);
   runtime::Async<std::optional<Piece>> next_piece();
 

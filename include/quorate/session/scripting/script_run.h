@@ -85,7 +85,8 @@ class ScriptRun final : public ScriptServer {
   // its changes may be acknowledged.
   static void wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver, Ended ended);
 
-  // Ends the script, or returns false if it has already written.
+  // Makes the script fail at its next poll(), for SCRIPT KILL. Returns false, and does nothing, if
+  // the script has already written or published.
   bool kill();
   const Script& script() const { return *script_; }
   Args command() const { return request_.args; }
@@ -171,8 +172,8 @@ class ScriptRun final : public ScriptServer {
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
-  // The ChangeLog::mark() at which the script began, if it then ran without locks and has had to
-  // wait. The changes since then belong to its transaction.
+  // The position in the change log at which the script began. It is set only if the script has run
+  // without locks and then had to wait. The changes since that position join its transaction.
   std::optional<uint64_t> unlocked_since_;
   TransactionDriver driver_{env_};
   const std::shared_ptr<TransactionCoordinator>& transaction_ = driver_.two_phase();

@@ -1,6 +1,5 @@
 #include "quorate/psync/master/backup_marks.h"
 
-#include "quorate/object/codec.h"
 #include "quorate/object/wire.h"
 #include "quorate/runtime/words.h"
 

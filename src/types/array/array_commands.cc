@@ -17,7 +17,6 @@
 #include "types/array/array_arguments.h"
 #include "types/array/array_ref.h"
 #include "types/array/array_type.h"
-#include "types/command_parts.h"
 
 namespace quorate::redis {
 namespace {

@@ -9,7 +9,6 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
-#include "types/command_parts.h"
 #include "types/count_min/count_min_ref.h"
 #include "types/count_min/count_min_type.h"
 #include "types/sketch_type.h"

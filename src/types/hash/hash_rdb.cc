@@ -5,7 +5,6 @@
 #include <string_view>
 
 #include "quorate/rdb/rdb_ops.h"
-#include "quorate/rdb/rdb_reader.h"
 #include "quorate/types/hash/hash_ref.h"
 
 #include "types/hash/hash_type.h"

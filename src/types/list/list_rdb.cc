@@ -1,9 +1,7 @@
 // Converts between lists and RDB values.
-#include <cstdint>
 #include <string_view>
 
 #include "quorate/rdb/rdb_ops.h"
-#include "quorate/rdb/rdb_reader.h"
 #include "quorate/types/list/list_ref.h"
 
 #include "types/list/list_type.h"

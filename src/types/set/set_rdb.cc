@@ -3,7 +3,6 @@
 #include <string_view>
 
 #include "quorate/rdb/rdb_ops.h"
-#include "quorate/rdb/rdb_reader.h"
 #include "quorate/types/set/set_ref.h"
 
 #include "types/set/set_type.h"

@@ -18,7 +18,6 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
-#include "types/command_parts.h"
 #include "types/stream/group_read_reply.h"
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_lag.h"

@@ -17,7 +17,6 @@
 #include "quorate/session/internal/propagated_command.h"
 #include "quorate/types/stream/stream_ref.h"
 
-#include "types/command_parts.h"
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"

@@ -8,7 +8,6 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
-#include "types/command_parts.h"
 #include "types/sketch_type.h"
 #include "types/top_k/top_k_ref.h"
 #include "types/top_k/top_k_type.h"

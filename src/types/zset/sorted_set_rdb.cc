@@ -7,7 +7,6 @@
 
 #include "quorate/object/score.h"
 #include "quorate/rdb/rdb_ops.h"
-#include "quorate/rdb/rdb_reader.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
 #include "types/zset/sorted_set_type.h"

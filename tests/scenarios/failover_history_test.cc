@@ -297,7 +297,7 @@ TEST_F(RareBranches, AreAllReached) {
        {.duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec},
        {.operation = Operation::switch_coordinators},
        {.nodes = 5, .quorum = {5, 3, 3}}}};
-  if (!Seeds::is_full_size()) GTEST_SKIP() << "This is a part of the long tests.";
+  if (Seeds::kSanitized) GTEST_SKIP() << "This takes too long with sanitizers.";
   runtime::reached_probes = 0;
   const uint64_t first = Seeds::from_environment(1).first;
   for (uint64_t seed = first; seed < first + 400 && runtime::reached_probes != kAllProbes; ++seed) {

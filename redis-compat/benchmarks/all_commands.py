@@ -84,7 +84,7 @@ class Comparison:
             to_set = statistics.median(peer_table.ratios(samples["row"], samples["SET"]))
             growth = statistics.median(peer_table.ratios(samples["larger"], samples["row"]))
             results.append((to_set, growth, statistics.median(samples["row"]), row))
-        peer_table.print_head(f"{title}: without a peer", "type", "µs of CPU", "ratio to a SET", "at ten times the size")
+        peer_table.print_head(f"{title}: without a peer", "type", "µs of CPU", "ratio to a SET", "at tenfold size")
         for to_set, growth, ours_us, row in sorted(results, key=lambda result: -result[0]):
             peer_table.print_row(*label(row), f"{ours_us:,.1f}", f"{to_set:.1f}", f"× {growth:.1f}")
 
@@ -97,7 +97,8 @@ def run(arguments: argparse.Namespace) -> int:
     for nodes in arguments.nodes:
         place, limits = ("one node", LONE_LIMITS) if nodes == 1 else (f"a follower of {nodes}", FOLLOWER_LIMITS)
         with contextlib.ExitStack() as stack:
-            loads = {side: RowLoad(stack, start(stack, nodes)) for side, start in deployment.starters(arguments).items()}
+            starters = deployment.starters(arguments)
+            loads = {side: RowLoad(stack, start(stack, nodes)) for side, start in starters.items()}
             for size in arguments.sizes:
                 for interface in arguments.interfaces:
                     comparison = Comparison(loads, ELEMENTS[size], interface, arguments)

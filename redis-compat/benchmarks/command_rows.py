@@ -112,7 +112,8 @@ ROWS_BY_TYPE = {
         JSON.ARRAPPEND k $.array 1 + JSON.ARRPOP k $.array; JSON.ARRAPPEND k $.array 1 + JSON.ARRTRIM k $.array 1 -1""",
     "filter": """
         BF.EXISTS k $M; BF.MEXISTS k $M absent; BF.CARD k; BF.INFO k; BF.DEBUG k; BF.SCANDUMP k 1; BF.ADD k $U
-        BF.MADD k $U $M; BF.INSERT k ITEMS $U; DEL new + BF.RESERVE new 0.01 1000; DEL new + BF.LOADCHUNK new 1 $HEADER""",
+        BF.MADD k $U $M; BF.INSERT k ITEMS $U; DEL new + BF.RESERVE new 0.01 1000
+        DEL new + BF.LOADCHUNK new 1 $HEADER""",
     "cuckoo": """
         CF.EXISTS k $M; CF.MEXISTS k $M absent; CF.COUNT k $M; CF.INFO k; CF.DEBUG k; CF.SCANDUMP k 1; CF.COMPACT k
         CF.DEL k fresh + CF.ADD k fresh; CF.ADDNX k $M; CF.DEL k fresh + CF.INSERT k ITEMS fresh

@@ -77,11 +77,12 @@ class RowLoad:
                 connection.call("PING")
             before, deadline, sent = self._cpu_s(), time.monotonic() + seconds, 0
             while sent == 0 or time.monotonic() < deadline:
-                batches = [[command for request in itertools.islice(of, depth) for command in request] for of in requests]
+                batches = [list(itertools.chain(*itertools.islice(of, depth))) for of in requests]
                 self._exchange(connections, batches, interface)
                 sent += CONNECTIONS * depth
             time.sleep(CATCH_UP_S)
-            return (self._cpu_s() - before) / sent * 1e6
+            used_s = self._cpu_s() - before
+        return used_s / sent * 1e6
 
     @staticmethod
     def _exchange(connections: Sequence[wire.Connection], batches: list[list[Command]], interface: str) -> None:

@@ -111,7 +111,7 @@ class Changes : public testing::TestWithParam<uint64_t> {
   CommandHarness master_, replica_;
   std::vector<ShardChanges::Batch> batches_;
   ShardChanges changes_{
-      master_.engine(), object::SlotSet::all(),
+      master_.engine(), master_.engine().change_feeds(), object::SlotSet::all(),
       [this](ShardChanges::Batch batch) { batches_.push_back(std::move(batch)); }};
   std::string sent_;  // in the last round
   size_t largest_batch_ = 0;

@@ -400,7 +400,7 @@ TEST_P(EveryType, SurvivesADumpFile) {
 TEST_P(EveryType, ReachesARedisReplica) {
   fill_source();
   redis::ShardChanges changes(
-      source_.engine(), object::SlotSet::all(),
+      source_.engine(), source_.engine().change_feeds(), object::SlotSet::all(),
       [this](redis::ShardChanges::Batch batch) { batches_.push_back(std::move(batch)); });
   ASSERT_TRUE(changes.note_all(0));
   const bool is_collection = GetParam()->tag != storage::ElementType::string;

@@ -13,7 +13,7 @@ namespace quorate::sim {
 namespace {
 
 constexpr size_t kPageBytes = 4096;
-constexpr int kKeys = 300;
+constexpr int kDamagedKeys = 300;
 
 std::string value_of(int i) { return "the value of " + std::to_string(i) + "."; }
 
@@ -23,7 +23,7 @@ class LostBlocks : public testing::Test {
     cluster_ = std::make_unique<SimCluster>(5, nodes);
     ASSERT_NO_FATAL_FAILURE(cluster_->start());
     pass(3 * kSecond);
-    for (int i = 0; i < kKeys; ++i) {
+    for (int i = 0; i < kDamagedKeys; ++i) {
       ASSERT_EQ(cluster_->run(0, {"SET", key_of(i), value_of(i)}), redis::kOk);
     }
   }
@@ -58,7 +58,7 @@ class LostBlocks : public testing::Test {
   // How many keys the node cannot read. It must know the others.
   int count_unreadable(unsigned node) {
     int unreadable = 0;
-    for (int i = 0; i < kKeys; ++i) {
+    for (int i = 0; i < kDamagedKeys; ++i) {
       const std::string reply = cluster_->run(node, {"GET", key_of(i)});
       if (reply == redis::bulk(value_of(i))) continue;
       EXPECT_TRUE(reply.starts_with("-ERR the key could not be read from disk")) << reply;
@@ -75,9 +75,9 @@ TEST_F(LostBlocks, DamageTheirKeysAlone) {
   ASSERT_NO_FATAL_FAILURE(lose_blocks_of(0, value_of(7)));
   const int unreadable = count_unreadable(0);
   EXPECT_GT(unreadable, 0);
-  EXPECT_LT(unreadable, kKeys / 2);
+  EXPECT_LT(unreadable, kDamagedKeys / 2);
   // Whatever is written around them gets on disk.
-  for (int i = 0; i < kKeys; ++i) {
+  for (int i = 0; i < kDamagedKeys; ++i) {
     cluster_->run(0, {"SET", key_of(i), value_of(i)});
     cluster_->run(0, {"SET", "new-" + key_of(i), "v"});
   }

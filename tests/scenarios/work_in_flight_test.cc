@@ -86,7 +86,9 @@ TEST_F(WorkInFlight, OfClosedConnectionsIsForgotten) {
   sessions(node).close_all();
   cluster_.world().run_for(kSecond);
   EXPECT_EQ(sessions(node).flight_budget().bytes(), 0U);
-  EXPECT_FALSE(sessions(node).is_congested());
+  EXPECT_FALSE(sessions(node).flight_budget().is_tight());
+  EXPECT_FALSE(sessions(node).pause().applies_to(true));
+  EXPECT_EQ(SimClient(cluster_, node).run(set_), redis::kOk);
 }
 
 }  // namespace

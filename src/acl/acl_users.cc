@@ -5,6 +5,7 @@
 #include "quorate/acl/acl_text.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

@@ -7,6 +7,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/join.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::cluster {
 namespace {

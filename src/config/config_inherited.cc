@@ -5,6 +5,7 @@
 #include <string>
 
 #include "quorate/config/config_directives.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

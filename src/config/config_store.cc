@@ -12,6 +12,7 @@
 #include "quorate/config/config_directives.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::server {

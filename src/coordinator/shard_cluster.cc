@@ -6,6 +6,7 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/replication/hinted_handoff.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 #include "quorate/storage/store/removal/key_pools.h"

@@ -2,6 +2,7 @@
 
 #include "quorate/cluster/followed_master.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

@@ -3,6 +3,8 @@
 #include <string>
 #include <utility>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::redis {
 namespace {
 

@@ -8,6 +8,7 @@
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/membership/own_record.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 #include "membership/clock_watch.h"
 #include "membership/departures.h"

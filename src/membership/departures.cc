@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "quorate/membership/own_record.h"
+#include "quorate/runtime/log.h"
 
 #include "membership/moves.h"
 

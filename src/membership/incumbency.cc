@@ -1,5 +1,7 @@
 #include "membership/incumbency.h"
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::server {
 
 using cluster::ClusterView;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "quorate/membership/own_record.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 

@@ -7,6 +7,7 @@
 
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -1,5 +1,7 @@
 #include "membership/member_file.h"
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::server {
 namespace {
 

@@ -15,6 +15,7 @@
 #include "quorate/config/configured_directives.h"
 #include "quorate/psync/master/last_restore_point.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 #include "membership/peer_credentials.h"

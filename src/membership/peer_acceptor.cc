@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::server {
 namespace {
 

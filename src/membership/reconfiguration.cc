@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "membership/gossip_lane.h"

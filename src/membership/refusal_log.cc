@@ -4,6 +4,7 @@
 
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/membership/own_record.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -5,6 +5,8 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::server {
 namespace {
 

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "quorate/membership/own_record.h"
+#include "quorate/runtime/log.h"
 
 #include "membership/moves.h"
 

@@ -7,6 +7,7 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/superseded_member.h"
 #include "quorate/membership/own_record.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

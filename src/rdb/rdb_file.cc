@@ -198,7 +198,7 @@ void RdbFileReader::read_aux_field() {
   if (name == "valkey-ver") writer_ = ServerKind::valkey;
   if (name == "redis-ver" && writer_ != ServerKind::valkey) writer_ = redis_of_version(value);
   const auto number = runtime::number_in(value);
-  if (number && name == "ctime") moment_s_ = *number;
+  if (number && name == "ctime") moment_s_ = number;
   if (number && name == "repl-stream-db") stream_db_ = *number;
 }
 

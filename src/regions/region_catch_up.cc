@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "quorate/runtime/join.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

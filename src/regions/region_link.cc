@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {

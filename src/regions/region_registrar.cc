@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "quorate/engine/ask_control.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -6,6 +6,7 @@
 
 #include "quorate/repair/slot_messages.h"
 #include "quorate/runtime/join.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {

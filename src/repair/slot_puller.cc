@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/memory/store_compression.h"
 

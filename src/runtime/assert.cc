@@ -3,6 +3,8 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::runtime {
 
 void assertion_failed(const char* file, int line, const char* condition) noexcept {

@@ -5,6 +5,7 @@
 #include <mutex>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::runtime {

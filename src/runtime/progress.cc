@@ -4,6 +4,7 @@
 #include <cmath>
 #include <fmt/format.h>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/readable_numbers.h"
 
 namespace quorate::runtime {

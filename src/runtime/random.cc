@@ -7,6 +7,8 @@
 #include <cstdlib>
 #include <openssl/rand.h>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::runtime {
 namespace {
 

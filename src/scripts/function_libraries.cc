@@ -7,6 +7,7 @@
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::redis {

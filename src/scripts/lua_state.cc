@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/runtime/digest.h"
+#include "quorate/runtime/log.h"
 
 #include "scripts/lua_libraries.h"
 #include "scripts/lua_library.h"

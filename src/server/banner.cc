@@ -5,6 +5,7 @@
 
 #include "quorate/config/access.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 
 #include "server/settings_of.h"
 

@@ -6,6 +6,7 @@
 
 #include "quorate/config/access.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 #include "server/tls_changes.h"
 

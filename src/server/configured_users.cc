@@ -11,6 +11,7 @@
 #include "quorate/cluster/imported_users.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -4,6 +4,7 @@
 
 #include "quorate/cluster/member_list.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/remove_tree.h"
 #include "quorate/storage/lmdb/row_store.h"
 

@@ -10,6 +10,7 @@
 #include "quorate/cluster/region_state.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/journal/journal.h"
 #include "quorate/storage/store/recovery/spread_databases.h"

@@ -10,6 +10,7 @@
 
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 #include "server/each_shard.h"

@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/left_out.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -4,6 +4,7 @@
 #include <system_error>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/resource_limits.h"
 

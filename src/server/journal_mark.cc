@@ -7,6 +7,7 @@
 
 #include "quorate/object/key.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::server {

@@ -2,6 +2,8 @@
 
 #include <cerrno>
 
+#include "quorate/runtime/log.h"
+
 #include "server/settings_of.h"
 
 namespace quorate::server {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/progress.h"
 
 namespace quorate::server {

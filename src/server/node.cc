@@ -10,6 +10,7 @@
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/allocator.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/log.h"
 

@@ -3,6 +3,7 @@
 
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/region_state.h"
+#include "quorate/runtime/log.h"
 
 #include "server/dump_upload.h"
 #include "server/node_impl.h"

@@ -4,6 +4,7 @@
 
 #include "quorate/config/memory_limits.h"
 #include "quorate/runtime/allocator.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/readable_numbers.h"
 #include "quorate/storage/store/removal/cache_budget.h"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 #include "server/each_shard.h"

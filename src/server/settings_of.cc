@@ -8,6 +8,7 @@
 #include "quorate/config/memory_limits.h"
 #include "quorate/membership/own_record.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/resource_limits.h"
 #include "quorate/storage/store/checkpoints/disk_budget.h"
 #include "quorate/storage/store/removal/cache_budget.h"

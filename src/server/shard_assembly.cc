@@ -32,6 +32,7 @@
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/stream_relay.h"
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"

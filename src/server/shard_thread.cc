@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/session/session_table.h"
 #include "quorate/storage/store/memory/defragmenter.h"

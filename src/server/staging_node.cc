@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/cluster/node_identity.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/remove_tree.h"
 

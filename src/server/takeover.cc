@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/log.h"
 
 #include "server/setting_aside.h"
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/words.h"
 
 namespace quorate::server {

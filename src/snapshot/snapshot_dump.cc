@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/scripts/function_libraries.h"
 
 namespace quorate::redis {

@@ -22,8 +22,9 @@ namespace quorate::sim {
 class LyingPeer final : private cluster::PeerDirectory {
  public:
   static constexpr uint8_t kServices = 128;
-  // The node waits for a silent peer as for one that runs a long command.
-  static constexpr uint64_t kPatienceUs = 20'000'000 + cluster::CallTimeout::kBusyUsMax;
+  // The node waits for a silent peer as for one that runs a long command. It can do so twice for
+  // one request: in a shared transaction, and again when the request runs alone.
+  static constexpr uint64_t kPatienceUs = 2 * (20'000'000 + cluster::CallTimeout::kBusyUsMax);
 
   explicit LyingPeer(uint64_t seed);
   ~LyingPeer() override;

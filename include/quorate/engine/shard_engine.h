@@ -65,11 +65,11 @@ class ShardEngine final : public DispatchEnv {
   // The owner fills both in before the first connection.
   Services& services() { return services_; }
   using DispatchEnv::dispatch_services;
-  // Addresses the service that `find` returns for each engine.
-  template <auto find>
+  // Addresses the service that `Find` returns for each engine.
+  template <auto Find>
   auto sharded() {
     const auto of = [](ShardEnv& env) -> auto& {
-      return std::invoke(find, static_cast<ShardEngine&>(env));
+      return std::invoke(Find, static_cast<ShardEngine&>(env));
     };
     return Sharded(*this, +of);
   }

@@ -89,7 +89,7 @@ runtime::Async<void> reply_with_reports(runtime::Join<std::string> own, NodeCall
 std::function<void(std::string)> collect_reports(CommandContext& context,
                                                  uint64_t timeout_us = kNodeResponseTimeoutUs) {
   const runtime::Join<std::string> own;
-  const auto report = own.expect();
+  auto report = own.expect();
   const bool is_part = context.slots != nullptr;
   const NodeCalls calls =
       is_part ? NodeCalls() : run_on_other_nodes(context.env, context.request(), timeout_us);

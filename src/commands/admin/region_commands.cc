@@ -5,6 +5,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 
 #include "commands/generic/change_and_reply.h"
 

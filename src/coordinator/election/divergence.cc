@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "quorate/repair/slot_messages.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group_table.h"

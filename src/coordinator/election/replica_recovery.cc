@@ -4,6 +4,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 
 #include "coordinator/election/group_table.h"
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/repair/key_replacement.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group_table.h"

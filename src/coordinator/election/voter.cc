@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group_table.h"

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::coordinator {
 
 namespace {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/element_prefetch.h"
 #include "quorate/storage/store/memory/memory_waiters.h"
 #include "quorate/storage/store/portion_load.h"

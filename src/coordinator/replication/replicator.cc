@@ -5,6 +5,7 @@
 
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/elections.h"

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::redis {

@@ -7,6 +7,7 @@
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/colocation/member_steps.h"
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -7,6 +7,7 @@
 #include "quorate/acl/acl_user.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/utc_time.h"
 
 namespace quorate::redis {

@@ -359,9 +359,10 @@ runtime::Async<bool> fetch_definitions(ShardEnv& env) {
   }
   const MemberList texts = all_texts_of(*newest);
   if (texts.digest() == view->definitions().digest()) co_return missing == 0;
-  const Records records(std::from_range, texts.settings() | std::views::values);
+  Records records(std::from_range, texts.settings() | std::views::values);
   runtime::Future<runtime::Status> storing(env.loop());
-  change_settings(env, [records](const auto&) { return records; }, storing.setter());
+  change_settings(
+      env, [records = std::move(records)](const auto&) { return records; }, storing.setter());
   const runtime::Status stored = co_await storing;
   co_return missing == 0 && stored.has_value();
 }

@@ -8,6 +8,7 @@
 #include "quorate/engine/dispatch_env.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/wire.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 
 #include "dispatch/transactions/loose_commit.h"

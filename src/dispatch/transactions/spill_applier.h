@@ -36,9 +36,10 @@ class SpillApplier {
   // verdict is `advancing` if pieces remain, and `done` if the value is whole and its records are
   // erased. REQUIRES: the transaction has committed, and no other call for it is running.
   runtime::Async<CommitVerdict> apply(storage::RecordId intent);
-  // Cleans up after an aborted transaction: removes the hidden key that the record `owner` names,
-  // and any partly restored key (partial_value.h), and then erases the record. REQUIRES: the
-  // transaction no longer runs on this shard, and has no prepare record for the value.
+  // Cleans up after an aborted transaction: `owner` is the record that says which hidden key the
+  // transaction created. Removes that key and any partly restored key (partial_value.h), and then
+  // erases `owner`. REQUIRES: the transaction no longer runs on this shard, and has no prepare
+  // record for the value.
   runtime::Async<void> abandon(storage::RecordId owner);
 
  private:

@@ -9,6 +9,7 @@
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/engine/dispatch_env.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/consensus/election_store.h"
 
 #include "dispatch/transactions/intent_participant.h"

@@ -4,6 +4,7 @@
 #include <span>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
 namespace quorate::redis {

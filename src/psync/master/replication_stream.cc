@@ -7,6 +7,7 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/dump_payload.h"
+#include "quorate/runtime/log.h"
 #include "quorate/scripts/function_libraries.h"
 
 namespace quorate::redis {

@@ -4,6 +4,7 @@
 
 #include "quorate/engine/shard_env.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

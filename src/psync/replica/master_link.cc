@@ -8,6 +8,7 @@
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/shard_env.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 

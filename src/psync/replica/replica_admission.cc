@@ -12,6 +12,7 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 #include "quorate/session/internal/local_client.h"
 #include "quorate/session/session_table.h"
 

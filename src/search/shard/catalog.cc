@@ -4,6 +4,7 @@
 
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/index_texts.h"
+#include "quorate/runtime/log.h"
 
 #include "search/base/refusal.h"
 

@@ -9,6 +9,7 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/engine/shard_env.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -12,6 +12,7 @@
 #include "quorate/engine/shard_env.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

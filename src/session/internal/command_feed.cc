@@ -7,6 +7,7 @@
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/log.h"
 #include "quorate/session/internal/propagated_command.h"
 
 namespace quorate::redis {

@@ -21,6 +21,7 @@
 #include "quorate/rdb/rdb_value.h"
 #include "quorate/rdb/value_check.h"
 #include "quorate/rdb/value_pieces.h"
+#include "quorate/runtime/log.h"
 #include "quorate/scripts/function_libraries.h"
 
 #include "session/internal/command_feed.h"

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/value/entry_codec.h"
 

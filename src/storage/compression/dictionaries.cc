@@ -5,6 +5,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/wire.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/value/key_context.h"
 
 #include "storage/value/terse_collection.h"

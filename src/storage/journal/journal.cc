@@ -14,6 +14,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 
 #include "storage/journal/journal_segment.h"
 

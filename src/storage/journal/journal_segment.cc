@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "quorate/runtime/crc32c.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 namespace quorate::storage {
 namespace {

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "quorate/runtime/files.h"
+#include "quorate/runtime/log.h"
 
 #include "storage/lmdb/lmdb_own_pages.h"
 

@@ -14,6 +14,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/lmdb/row_store.h"
 
 #include "storage/lmdb/lmdb_environment.h"

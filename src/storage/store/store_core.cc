@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/store/removal/key_pools.h"

@@ -1,5 +1,6 @@
 #include "quorate/storage/store/sync_waiters.h"
 
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 #include "quorate/storage/store/shard_store.h"
 

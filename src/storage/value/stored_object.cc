@@ -9,6 +9,7 @@
 #include "quorate/object/score.h"
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/value/key_context.h"
 
 namespace quorate::storage {

@@ -31,7 +31,7 @@ struct ChangeSender {
 class ReadLeaseObserver {
  public:
   virtual ~ReadLeaseObserver() = default;
-  // Returns the stamp to send to `holder` with the log entry `turn`. REQUIRES: the node holds a
+  // Returns the stamp to send to `holder` with the log entry `turn`. REQUIRES: `holder` has a
   // lease (Replicator::set_lease_holder()).
   virtual LeaseStamp stamp(const object::NodeId& holder, uint64_t turn) = 0;
   virtual void received(const object::NodeId& from, const LeaseStamp& stamp) = 0;

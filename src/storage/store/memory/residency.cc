@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/store/removal/cache_budget.h"

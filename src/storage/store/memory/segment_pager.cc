@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "storage/store/checkpoints/checkpointer.h"

@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/consensus/election_store.h"
 #include "quorate/storage/store/recovery/commit_records.h"
 #include "quorate/storage/store/recovery/journal_dependencies.h"

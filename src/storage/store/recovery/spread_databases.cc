@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/object/baseline.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/storage/store/checkpoints/saved_slot.h"

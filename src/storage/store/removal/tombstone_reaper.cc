@@ -75,6 +75,8 @@ void TombstoneReaper::resume(Walk walk) {
       release(walk, std::nullopt, budget);
     }
   }
+  // A command that uses the slot keeps tombstones only for now, so the next sweep must try again.
+  if (walk.kept != 0 && store_.pins().in_use(at.slot)) return walk.done(std::nullopt);
   walk.done(walk.kept);
 }
 

@@ -89,6 +89,19 @@ class LoneNode(ReplicationCase):
         call(node, "CONFIG", "RESETSTAT")
         self.assertEqual((status(node)["healthy"], status(node)["backup"]), (1, "none seen"))
 
+    def test_a_restore_point_that_is_forgotten_while_it_is_saved_does_not_return(self):
+        node = self.node()
+        with node.connect() as backup, node.connect() as client:
+            backup.send("PSYNC", "?", -1)
+            wait_until("a replica is online", lambda: "online" in node.info("replication").get("slave0", ""))
+            backup.send("REPLCONF", "BACKUP", 0, int(time.time() - 3600) * 1000)
+            deadline = time.monotonic() + 10
+            while b"backup_last_time:0" in client.call("INFO", "persistence"):  # A pause would miss the save.
+                self.assertLess(time.monotonic(), deadline)
+            client.call("CONFIG", "RESETSTAT")
+            for _ in range(100):
+                self.assertIn(b"backup_last_time:0", client.call("INFO", "persistence"))
+
     def test_notices_what_happens_during_the_window(self):
         node = self.node()
         slow = f"The command eval delays others on 127.0.0.1:{node.port}."

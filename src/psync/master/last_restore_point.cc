@@ -19,6 +19,8 @@ void LastRestorePoint::note_stored(uint64_t time_ms) {
 }
 
 void LastRestorePoint::note_shared(uint64_t time_ms) {
+  // While the write of forget() is in flight, an earlier write must not bring the time back.
+  if (writes_in_flight_ != 0 && own_ms_ == 0 && shared_ms_ == 0) return;
   shared_ms_ = std::min(time_ms, env_.loop().clock().wall_ms());
   if (time_ms == 0) own_ms_ = 0;  // Some node has called forget().
 }
